@@ -39,10 +39,10 @@ export interface ProxyServiceParts
   /** The other members that are alive. */
   readonly others: () => readonly OtherMember[]
   readonly guard: Pick<SwarmGuard, 'requireSubstitute' | 'refusal'>
-  readonly holders: Pick<ReadHolders, 'of' | 'recordOpening'>
+  readonly holders: Pick<ReadHolders, 'of' | 'recordAnswer'>
   /** `undefined` if the proxy has another Kubo than this peer. Its pins and its space are unknown, so all reads pass to it. */
   readonly reads: Pick<ReadPermits, 'hasCopies' | 'admit'> | undefined
-  readonly clock: Pick<Clock, 'sleep' | 'monotonicMs'>
+  readonly clock: Pick<Clock, 'sleep'>
 }
 
 export class ProxyService implements FailoverApi {
@@ -89,6 +89,10 @@ export class ProxyService implements FailoverApi {
     return this.#parts.reads ? this.#parts.holders.of(paths, options) : []
   }
 
+  recordAnswer(holder: PeerId, tookMs: number): void {
+    this.#parts.holders.recordAnswer(holder, tookMs)
+  }
+
   async admitRead(paths: readonly string[], options?: { readonly canBeOffline?: boolean }): Promise<ReadPermit | undefined> {
     return this.#parts.reads?.admit(paths, options)
   }
@@ -99,13 +103,10 @@ export class ProxyService implements FailoverApi {
   }
 
   async connect(member: PeerId, { isUpload, ...options }: { readonly isUpload?: boolean } & Abortable): Promise<Duplex> {
-    const { guard, carrier, holders, clock } = this.#parts
+    const { guard, carrier } = this.#parts
     if (isUpload) await guard.requireSubstitute(member, options)
     using limit = new AbortScope([options.signal], { ms: isUpload ? null : openMs })
-    const startMs = clock.monotonicMs()
-    const stream = await carrier.open(member, service, limit)
-    holders.recordOpening(member, clock.monotonicMs() - startMs)
-    return this.#endedWith(member, stream)
+    return this.#endedWith(member, await carrier.open(member, service, limit))
   }
 
   serve(accept: (connection: Duplex) => void): Disposable {

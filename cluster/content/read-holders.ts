@@ -28,16 +28,16 @@ interface ReadHoldersSettings {
 const chooseMs = 2_000
 const pathsMax = 16
 /**
- * A member is distant if none of several streams to it has opened within `openMs`, which takes three round trips. A busy machine is slow
- * only now and then. After `againMs` a read goes to that member again, which measures it.
+ * A member is distant if none of several answers has begun within `answerMs`. A busy machine is slow only now and then. After `againMs` a
+ * read goes to that member again, which measures it.
  */
-const distant = { openMs: 75, openings: 8, againMs: 600_000 } as const
+const distant = { answerMs: 50, answers: 16, againMs: 600_000 } as const
 
 export class ReadHolders {
   readonly #parts: ReadHoldersParts
   readonly #settings: ReadHoldersSettings
   /** One for each member that was ever asked. */
-  readonly #openings = new Map<PeerId, { readonly count: number; readonly fastestMs: number; readonly lastAtMs: number }>()
+  readonly #answers = new Map<PeerId, { readonly count: number; readonly fastestMs: number; readonly lastAtMs: number }>()
 
   constructor(parts: ReadHoldersParts, settings: ReadHoldersSettings) {
     this.#parts = parts
@@ -51,9 +51,9 @@ export class ReadHolders {
     return await unlessAborted(this.#choose(paths, limit), limit.signal).catch(() => [])
   }
 
-  recordOpening(member: PeerId, tookMs: number): void {
-    const { count = 0, fastestMs = tookMs } = this.#openings.get(member) ?? {}
-    this.#openings.set(member, { count: count + 1, fastestMs: Math.min(fastestMs, tookMs), lastAtMs: this.#parts.clock.monotonicMs() })
+  recordAnswer(member: PeerId, tookMs: number): void {
+    const { count = 0, fastestMs = tookMs } = this.#answers.get(member) ?? {}
+    this.#answers.set(member, { count: count + 1, fastestMs: Math.min(fastestMs, tookMs), lastAtMs: this.#parts.clock.monotonicMs() })
   }
 
   async #choose(paths: readonly string[], { signal }: Abortable): Promise<readonly PeerId[]> {
@@ -84,8 +84,8 @@ export class ReadHolders {
   }
 
   #isDistant(member: PeerId): boolean {
-    const known = this.#openings.get(member)
+    const known = this.#answers.get(member)
     if (known === undefined || this.#parts.clock.monotonicMs() - known.lastAtMs > distant.againMs) return false
-    return known.count >= distant.openings && known.fastestMs >= distant.openMs
+    return known.count >= distant.answers && known.fastestMs >= distant.answerMs
   }
 }

@@ -49,6 +49,8 @@ const restMsPerCid = 5
 const witnessesMax = 4
 /** A frozen member delays an upload by at most this time. */
 const witnessWaitMs = 900
+/** The uploads of this time share one call to each witness, unless their receiver is no holder. */
+const announceMs = 250
 const storeKey = key('p/checkpoint')
 
 const checkpointShape = tuple({
@@ -86,6 +88,8 @@ export class Arrivals {
   #overflowIndex = 0
   #isDirty = false
   #restUntilMs = 0
+  /** The uploads that the next call to the witnesses names. `undefined` if the last call is long enough ago. */
+  #unannounced: Cid[] | undefined
 
   constructor(parts: ArrivalsParts, { changedMax = 50_000 }: { readonly changedMax?: number } = {}) {
     this.#parts = parts
@@ -138,20 +142,12 @@ export class Arrivals {
    * receiver that is no holder waits for half of its witnesses, and one that cannot be replaced as a holder needs none.
    */
   async noteUpload({ cid, allocations }: Pick<Pin, 'cid' | 'allocations'>): Promise<void> {
-    const { rpc, pinset, others, clock } = this.#parts
+    const { rpc, pinset, clock } = this.#parts
     this.#mark(cid, pinset.index + 1)
     if (allocations.length === 0) return
-    const connected = others().filter(({ isConnected }) => isConnected)
-    const witnesses = connected.slice(0, witnessesMax)
-    if (witnesses.length === 0) return
-    const known = Promise.withResolvers<void>()
-    let needed = Math.ceil(witnesses.length / 2)
-    const onAnswer = (): void => {
-      if (--needed === 0) known.resolve()
-    }
-    // The slower calls end by their own timeout. A member that misses its call learns from a later checkpoint.
-    for (const { id } of witnesses) markArrived.call(rpc, id, [cid], {}).then(onAnswer, () => {})
-    if (!allocations.includes(rpc.self)) await sleepUnlessWoken(clock, witnessWaitMs, { woken: known.promise })
+    if (!allocations.includes(rpc.self)) await sleepUnlessWoken(clock, witnessWaitMs, { woken: this.#announce([cid]) })
+    else if (this.#unannounced === undefined) void this.#announceInBatches(cid)
+    else if (this.#unannounced.push(cid) === queryPinsMax) void this.#announce(this.#unannounced.splice(0))
   }
 
   /** Whether the leader's next count should make a checkpoint. */
@@ -180,6 +176,34 @@ export class Arrivals {
     intervalMs,
     work: () => this.#save(),
     tearDown: async () => void (await this.#save())
+  }
+
+  /** Announces the first upload at once, and then those of each interval, until there is one without any. */
+  async #announceInBatches(first: Cid): Promise<void> {
+    const unannounced = [first]
+    this.#unannounced = unannounced
+    while (unannounced.length > 0) {
+      // A pin that has lost its mark was removed, or is covered by a checkpoint.
+      void this.#announce(unannounced.splice(0).filter(cid => this.#changed.has(cid)))
+      await this.#parts.clock.sleep(announceMs)
+    }
+    this.#unannounced = undefined
+  }
+
+  /** Resolves once half of the witnesses know, which may be never. */
+  #announce(cids: Cid[]): Promise<void> {
+    const { rpc, others } = this.#parts
+    const connected = others().filter(({ isConnected }) => isConnected)
+    const witnesses = connected.slice(0, witnessesMax)
+    if (witnesses.length === 0 || cids.length === 0) return Promise.resolve()
+    const known = Promise.withResolvers<void>()
+    let needed = Math.ceil(witnesses.length / 2)
+    const onAnswer = (): void => {
+      if (--needed === 0) known.resolve()
+    }
+    // The slower calls end by their own timeout. A member that misses its call learns from a later checkpoint.
+    for (const { id } of witnesses) markArrived.call(rpc, id, cids, {}).then(onAnswer, () => {})
+    return known.promise
   }
 
   #onChange({ cid, before, after, index }: PinChange): void {

@@ -1,6 +1,6 @@
 /** The status of one or many pins on all peers, as the peers observe it now. */
 
-import type { StatusesOptions } from '../../src/api/core.ts'
+import type { StatusesOptions, StatusOptions } from '../../src/api/core.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
@@ -9,7 +9,7 @@ import { holds, isUnderReplicated } from '../placement/allocator.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { pinsOf } from './cid-pages.ts'
-import { type Copy, operationStatuses, plainCopy } from './copy.ts'
+import { type Copy, fingerprint, operationStatuses, plainCopy } from './copy.ts'
 import { doubtfulPins } from './doubtful-pins.ts'
 import { queryPinsMax } from './endpoints.ts'
 import { faultOf, isAwaited, type KnownPeer, kubosOf, tooFewHolders } from './enough-copies.ts'
@@ -50,10 +50,7 @@ export class PinStatuses {
   }
 
   /** Each holder asks its Kubo. */
-  async one(
-    cid: Cid,
-    { local = false, manual = false, signal }: { local?: boolean | undefined; manual?: boolean | undefined } & Abortable = {}
-  ): Promise<PinStatus> {
+  async one(cid: Cid, { local = false, manual = false, unpinWaitMs = 0, signal }: StatusOptions = {}): Promise<PinStatus> {
     const { self, pinset, view, clock, requireState } = this.#parts
     requireState()
     const pin = await pinset.get(cid)
@@ -64,7 +61,7 @@ export class PinStatuses {
         if (pin !== undefined && !holds(id, pin)) return plainCopy('remote', clock.wallMs())
         // No peer has to hold a CID that is not pinned. Only this peer is asked, because it may still be removing its copy.
         if (pin === undefined && (id !== self || rows.length > 0)) return plainCopy('unpinned', clock.wallMs())
-        return view.copy(id, pin ?? { cid, version: 0 }, { signal })
+        return pin === undefined ? this.#removedCopy(cid, unpinWaitMs, { signal }) : view.copy(id, pin, { signal })
       })
     )
     let status = this.#status(cid, pin, scope, copies)
@@ -98,6 +95,19 @@ export class PinStatuses {
         if (status.peers.size > 0) yield status
       }
     }
+  }
+
+  /** The copy of this peer, once its unpin has ended or `waitMs` is over. */
+  async #removedCopy(cid: Cid, waitMs: number, { signal }: Abortable): Promise<Copy> {
+    const { self, view, clock } = this.#parts
+    const endMs = clock.monotonicMs() + waitMs
+    let copy = await view.copy(self, { cid, version: 0 }, { signal })
+    while (copy.status === 'unpin_queued' || copy.status === 'unpinning') {
+      const leftMs = endMs - clock.monotonicMs()
+      if (leftMs <= 0) break
+      copy = await view.copy(self, { cid, version: 0 }, { known: fingerprint(copy), waitMs: leftMs, signal })
+    }
+    return copy
   }
 
   /** Lists the statuses that only exceptions have, and those of copies that are unknown. It reads no other pins. */

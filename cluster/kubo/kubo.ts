@@ -27,6 +27,7 @@ import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
 import { PinLock } from './pin-lock.ts'
 import { Providing } from './providing.ts'
+import { SharedLookups } from './shared-lookups.ts'
 import { StallTimeout } from './stall-timeout.ts'
 import { Swarm } from './swarm.ts'
 import { badResponse, hasStalled, KuboError, Transport, type TransportSettings } from './transport.ts'
@@ -41,6 +42,11 @@ export interface KuboSettings extends TransportSettings {
 
 interface FetchOptions extends Abortable {
   readonly onProgress?: ((progress: FetchProgress) => void) | undefined
+}
+
+export interface LookupOptions extends Abortable {
+  /** Kubo probably has the pin, so the lookup may share its call with others. */
+  readonly isLikely?: boolean | undefined
 }
 
 interface PinOptions extends FetchOptions {
@@ -120,6 +126,10 @@ export class Kubo implements AsyncDisposable {
   readonly providing: Providing
   readonly #settings: KuboSettings
   readonly #transport: Transport
+  readonly #sharedLookups = new SharedLookups({
+    nameOf: (cid, options) => this.nameOf({ cid, mode: 'recursive' }, options),
+    namesOf: cids => this.#namesOf(cids)
+  })
   readonly #pinRequests = { asked: 0, failed: 0 }
   #unpins = 0
   #version: { readonly value: string | null; readonly readMs: number } | undefined
@@ -239,13 +249,20 @@ export class Kubo implements AsyncDisposable {
    * The name of the pin that Kubo has with this mode, or `null` if it has none. The call names the mode, because Kubo would otherwise search
    * all recursive pins for the block. Before Kubo 0.38 the name is always empty: `pin-names.ts` works around that.
    */
-  async nameOf({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<string | null> {
+  async nameOf({ cid, mode }: KuboPin, { isLikely, signal }: LookupOptions = {}): Promise<string | null> {
+    if (isLikely && mode === 'recursive') return this.#sharedLookups.nameOf(cid, { signal })
     const path = `pin/ls?arg=${cid}&type=${mode}&names=true`
     const { status, text } = await this.#transport.request({ path, idleMs: this.#settings.requestTimeoutMs, signal })
     if (status === 200) return Object.values(this.#transport.parse(text, schemas.pinLookup).Keys)[0]?.Name ?? ''
     // This runs for each new pin, and the usual answer is no. So do not create an error for it.
     if (text.includes('is not pinned"')) return null
     throw new KuboError(status, text)
+  }
+
+  async #namesOf(cids: readonly Cid[]): Promise<ReadonlyMap<string, string>> {
+    const path = `pin/ls?${cids.map(cid => `arg=${cid}`).join('&')}&type=recursive&names=true`
+    const { Keys } = await this.#transport.json(path, schemas.pinLookup, {})
+    return new Map(Object.entries(Keys).map(([cid, { Name }]) => [cid, Name ?? '']))
   }
 
   /**

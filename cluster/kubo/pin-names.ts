@@ -49,12 +49,13 @@ export class PinNames {
   /** The name of the pin that Kubo has just made for an upload. `null` if there is none. */
   async ofUpload(cid: Cid, options: Abortable): Promise<string | null> {
     const canBeNamed = isAtLeast(await this.#currentVersion(options), namedUploads) !== false
-    return (canBeNamed ? this : this.#parts.kubo).nameOf({ cid, mode: 'recursive' }, options)
+    const pin = { cid, mode: 'recursive' } as const
+    return canBeNamed ? this.nameOf(pin, options) : this.#parts.kubo.nameOf(pin, { isLikely: true, signal: options.signal })
   }
 
-  /** Like `Kubo.nameOf`, but right on every version of Kubo. */
+  /** Like `Kubo.nameOf` for a pin that Kubo probably has, but right on every version of Kubo. */
   async nameOf(pin: KuboPin, { isExpected, signal }: NameOptions = {}): Promise<string | null> {
-    const name = await this.#parts.kubo.nameOf(pin, { signal })
+    const name = await this.#parts.kubo.nameOf(pin, { isLikely: true, signal })
     if (name !== '' || !(await this.areHidden({ signal }))) return name
     const list = this.#lists[pin.mode]
     const recent = list.takeRecent(pin.cid)

@@ -32,6 +32,10 @@ interface Call extends Abortable {
   readonly path: string
   /** Called for each JSON line of a response with status 200. If it throws, the call ends. @returns whether the line shows progress */
   readonly onLine?: (line: unknown) => boolean
+  /** Gets the body of a response with status 200, in place of its text. If it throws, the call ends. */
+  readonly onBytes?: (chunk: Buffer) => void
+  /** The parts of a file to upload. */
+  readonly file?: readonly Uint8Array[] | undefined
   /** The call is aborted after this time without progress. */
   readonly idleMs?: number
   /** Called when `idleMs` has passed. If it resolves to `true`, the timer restarts. Must not reject. */
@@ -139,11 +143,15 @@ export class Transport implements AsyncDisposable {
     path: string,
     { file, bytesMax, signal }: { readonly file?: readonly Uint8Array[]; readonly bytesMax: number } & Abortable
   ): Promise<Uint8Array> {
-    try {
-      return await readAtMost(bytesMax, this.#body(path, signal, file))
-    } catch (error) {
-      throw this.#translate(error, signal)
+    const chunks: Buffer[] = []
+    let length = 0
+    const onBytes = (chunk: Buffer): void => {
+      length += chunk.length
+      if (length > bytesMax) throw new ResponseTooLong(bytesMax)
+      chunks.push(chunk)
     }
+    await this.call({ path, file, onBytes, signal })
+    return Buffer.concat(chunks)
   }
 
   /** A call with a binary response of any length, and with backpressure. @throws like {@link call} */
@@ -183,20 +191,13 @@ export class Transport implements AsyncDisposable {
   }
 
   /** The chunks of a successful response. */
-  #body(path: string, signal: AbortSignal | undefined, file?: readonly Uint8Array[]): AsyncIterable<Buffer> {
-    return this.#read<Buffer>(body => body, { path, signal, file })
+  #body(path: string, signal: AbortSignal | undefined): AsyncIterable<Buffer> {
+    return this.#read<Buffer>(body => body, { path, signal })
   }
 
-  async *#read<T>(
-    itemsOf: (body: Readable) => AsyncIterable<T>,
-    { path, signal, file }: { readonly path: string; readonly file?: readonly Uint8Array[] | undefined } & Abortable
-  ): AsyncIterable<T> {
+  async *#read<T>(itemsOf: (body: Readable) => AsyncIterable<T>, { path, signal }: Pick<Call, 'path' | 'signal'>): AsyncIterable<T> {
     const request = { origin: this.#origin, path: `/api/v0/${path}`, method: 'POST', headers: this.#headers } as const
-    const { statusCode, body, trailers } = await this.#agent.request({
-      ...request,
-      ...(file && multipart(file, this.#headers)),
-      ...(signal && { signal })
-    })
+    const { statusCode, body, trailers } = await this.#agent.request({ ...request, ...(signal && { signal }) })
     try {
       if (statusCode !== 200) {
         const text = (await readAtMost(textMax, body)).toString()
@@ -218,7 +219,7 @@ export class Transport implements AsyncDisposable {
    *
    * @throws the signal's reason, `Stalled`, SyntaxError if a line is not JSON, or an error of undici
    */
-  #dispatch({ path, signal, onLine, idleMs, shouldKeepWaiting }: Call): Promise<Response> {
+  #dispatch({ path, file, signal, onLine, onBytes, idleMs, shouldKeepWaiting }: Call): Promise<Response> {
     if (signal?.aborted) return Promise.reject(signal.reason)
     const { promise, resolve, reject } = Promise.withResolvers<Response>()
     const lines = new JsonLines()
@@ -255,7 +256,13 @@ export class Transport implements AsyncDisposable {
       }
     }
     this.#agent.dispatch(
-      { origin: this.#origin, path: `/api/v0/${path}`, method: 'POST', headers: this.#headers },
+      {
+        origin: this.#origin,
+        path: `/api/v0/${path}`,
+        method: 'POST',
+        headers: this.#headers,
+        ...(file && multipart(file, this.#headers))
+      },
       {
         onRequestStart(started) {
           controller = started
@@ -268,6 +275,7 @@ export class Transport implements AsyncDisposable {
         onResponseData(_controller, chunk) {
           try {
             if (onLine && status === 200) read(lines.push(chunk))
+            else if (onBytes && status === 200) onBytes(chunk)
             else if ((text += lines.decoder.write(chunk)).length > textMax) throw new ResponseTooLong(textMax)
           } catch (error) {
             fail(error)

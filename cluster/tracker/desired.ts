@@ -34,8 +34,10 @@ export interface DesiredPinsParts {
   readonly links: Pick<VersionLinks, 'untilComplete'>
   readonly oldVersions: Pick<OldVersions, 'successorsOf' | 'isNeeded'>
   readonly storeCheck: Pick<StoreCheck, 'hasPassed' | 'passedRecently'>
-  readonly clock: Pick<Clock, 'sleep'>
-  /** Resolves once this peer has applied everything that was committed before the call, and none of its failed proposals can follow. */
+  readonly clock: Pick<Clock, 'sleep' | 'monotonicMs' | 'wallMs'>
+  /** Resolves once none of the failed proposals of this peer can be committed later, and those that were committed are applied. */
+  readonly fenceAbandoned: (options: Abortable) => Promise<void>
+  /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
   /** The peer id of this peer's Kubo. `null` until it is known. */
   readonly kuboId: () => string | null
@@ -49,6 +51,11 @@ type DrivenTracker = Pick<Tracker, 'start' | 'startSuspended' | 'want' | 'lookUp
 
 /** If the pin changes during this many read barriers in a row, the removal of its copy is deferred. */
 const readsMax = 3
+/**
+ * A read barrier serves further removals for this time. A removal allows at once that its content goes, so the barrier only has to show
+ * that this peer is not working through an old part of the log.
+ */
+const barrierValidMs = 250
 /** Number of recent removals that are remembered. */
 const removalsMax = 20_000
 /** An unpin waits this long for a check of the store. Then it is deferred, because new pins may need its slot. */
@@ -66,6 +73,8 @@ export class DesiredPins {
   readonly #parts: DesiredPinsParts
   /** CIDs whose removal this process has applied, and that the trash does not hold. */
   #removed = new Recent<Cid, true>(removalsMax)
+  /** When the latest successful read barrier began. The monotonic clock alone would stand still while the machine is suspended. */
+  #lastBarrier = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: 0 }
   #tracker: DrivenTracker | undefined
   #isStarted = false
   #hasContact = false
@@ -167,7 +176,7 @@ export class DesiredPins {
       if (pin.type === 'meta-pin') return true
       if (!(await this.isCompleteElsewhere(pin, { signal }))) return false
       // The pin may have come back to this peer while the others were reading, and this peer may have fallen behind meanwhile.
-      await this.#parts.readBarrier({ signal })
+      await this.#readBarrier({ signal })
       // A new hold also changes the version.
       return (await pinset.get(cid))?.version === pin.version
     } catch {
@@ -236,20 +245,36 @@ export class DesiredPins {
   /**
    * The pin and the hold of a CID at one moment after the call. The state of this peer may be old, if it has just started or is partitioned,
    * and two reads may see different states. A hold begins only with a change of the pin, so both are current if there was none until a
-   * later barrier.
+   * later barrier. For a removal that this process has applied, a barrier of a moment ago is enough.
    *
    * @returns `undefined` if the pin keeps changing
    */
   async #agreed(cid: Cid, { signal }: Abortable): Promise<{ readonly pin: Pin | undefined; readonly isHeld: boolean } | undefined> {
-    const { pinset, readBarrier } = this.#parts
+    const { pinset, fenceAbandoned } = this.#parts
     for (let reads = 0; reads < readsMax; reads++) {
       let hasChanged = false
       using _watching = pinset.watch(cid, () => (hasChanged = true))
       const [pin, isHeld] = await Promise.all([pinset.get(cid), this.isHeld(cid)])
-      await readBarrier({ signal })
+      const isCurrent = pin === undefined && this.#removed.get(cid) && this.#hasRecentBarrier
+      await (isCurrent ? fenceAbandoned({ signal }) : this.#readBarrier({ signal }))
       if (!hasChanged) return { pin, isHeld }
     }
     return undefined
+  }
+
+  async #readBarrier({ signal }: Abortable): Promise<void> {
+    const { fenceAbandoned, readBarrier, clock } = this.#parts
+    // The pin of an upload may be agreed after its call has failed, and this Kubo may have its only copy.
+    await fenceAbandoned({ signal })
+    const began = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() }
+    await readBarrier({ signal })
+    this.#lastBarrier = began
+  }
+
+  get #hasRecentBarrier(): boolean {
+    const { clock } = this.#parts
+    const { monotonicMs, wallMs } = this.#lastBarrier
+    return Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs) <= barrierValidMs
   }
 
   /** Whether all holders but lost ones confirm their copies, in as many Kubos as the minimum of the pin. */

@@ -11,7 +11,7 @@ import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { blockFaultOf } from '../kubo/block-faults.ts'
 import { isDamage, unreadableCopy } from '../kubo/copy-errors.ts'
-import { isPinnedRecursively, type Kubo } from '../kubo/kubo.ts'
+import { isPinnedRecursively, type Kubo, type LookupOptions } from '../kubo/kubo.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { OriginPeerings } from '../kubo/origin-peerings.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
@@ -86,7 +86,7 @@ export interface ExecutorSettings {
   readonly needsProgress?: boolean | undefined
 }
 
-interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'> {
+interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'>, Pick<LookupOptions, 'isLikely'> {
   /** Whether a pin that Kubo has of this CID was made for the cluster. */
   readonly isOurs: boolean
   /** The name that the cluster gave that pin, if it is known. A pin with another name is manual. */
@@ -166,9 +166,10 @@ export class Executor {
       const isQuiet = this.unannounced.get(cid) ?? false
       const size = () => attempt.operation().size
       const isLikelyToStall = attempt.operation().attempts > 0 || queue.wasPostponed(cid)
+      const recorded = { isOurs, ownName: before?.name, isLikely: before?.isPinned && before.mode === 'recursive' }
       held = await this.ensurePinned(
         { cid, mode, name, isQuiet },
-        { signal, waiter, onProgress, size, claim, isOurs, isOld, isLikelyToStall, ownName: before?.name, predecessor: predecessor?.cid }
+        { ...recorded, signal, waiter, onProgress, size, claim, isOld, isLikelyToStall, predecessor: predecessor?.cid }
       )
     } catch (error) {
       // The block would fail every retry, and no scrub finds it unless another pin has it.
@@ -332,7 +333,10 @@ export class Executor {
     if (followsPin) this.interrupted.set(cid, true)
     // Kubo may still complete an interrupted pin, so that stays ours until it was unpinned once more. The record is not deleted, because
     // a list that Kubo is sending may still contain the pin.
-    await this.#write(attempt, before, { ...before, ...this.newRecord(before.mode), isOurs: followsPin })
+    const after = { ...before, ...this.newRecord(before.mode), isOurs: followsPin }
+    attempt.signal.throwIfAborted()
+    // After a crash, the unpin is repeated. So neither a waiting client nor the next unpin waits for the disk.
+    await this.#parts.records.writeLater([{ cid, before, after }])
   }
 
   /** Records that the copy is held. It then needs no operation until the hold ends. */

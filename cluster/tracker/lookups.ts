@@ -3,10 +3,10 @@
  * pin, so that consensus and lookup overlap.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import { DirectPins } from '../kubo/direct-pins.ts'
-import type { Kubo } from '../kubo/kubo.ts'
+import type { Kubo, LookupOptions } from '../kubo/kubo.ts'
 
 interface LookupsParts {
   readonly kubo: Pick<Kubo, 'nameOf' | 'fewPins'>
@@ -50,20 +50,26 @@ export class Lookups {
     this.#early.delete(cid)
   }
 
-  /** @throws as `Kubo.nameOf`, or the signal's reason */
-  async find(cid: Cid, { signal }: Abortable): Promise<LookupResult> {
+  /**
+   * @param options.isLikely Kubo probably has a recursive pin, so a direct one is looked up only if it has not
+   * @throws as `Kubo.nameOf`, or the signal's reason
+   */
+  async find(cid: Cid, { isLikely, signal }: LookupOptions): Promise<LookupResult> {
     const early = this.#early.get(cid)
     this.invalidate(cid)
     const result = early && (await unlessAborted(early, signal))
     // A pin that was there may be about to be removed, so only a negative result is reused.
     const wasMissing = result && result.recursive === null && result.direct === null
-    return wasMissing && this.#parts.clock.monotonicMs() - result.askedMs <= lookupValidMs ? result : this.#ask(cid, { signal })
+    if (wasMissing && this.#parts.clock.monotonicMs() - result.askedMs <= lookupValidMs) return result
+    return this.#ask(cid, { isLikely, signal })
   }
 
-  async #ask(cid: Cid, options: Abortable): Promise<LookupResult> {
+  async #ask(cid: Cid, { isLikely = false, signal }: LookupOptions): Promise<LookupResult> {
     const { kubo, clock } = this.#parts
     const askedMs = clock.monotonicMs()
-    const [recursive, direct] = await Promise.all([kubo.nameOf({ cid, mode: 'recursive' }, options), this.#directPins.nameOf(cid, options)])
+    const findingRecursive = kubo.nameOf({ cid, mode: 'recursive' }, { isLikely, signal })
+    const needsDirect = !isLikely || (await findingRecursive) === null
+    const [recursive, direct] = await Promise.all([findingRecursive, needsDirect ? this.#directPins.nameOf(cid, { signal }) : null])
     return { recursive, direct, askedMs, tookMs: clock.monotonicMs() - askedMs }
   }
 }

@@ -9,7 +9,7 @@ import type { PinNames } from '../kubo/pin-names.ts'
 import type { Executor } from './executor.ts'
 import { isRunning } from './operation.ts'
 import type { Reconciler } from './reconciler.ts'
-import { type CopyRecord, eitherName, isManualPin, isName, lastName, type Records } from './records.ts'
+import { type CopyRecord, eitherName, isManualPin, isName, lastName, type RecordChange, type Records } from './records.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { Wanted } from './tracker-api.ts'
 
@@ -37,7 +37,8 @@ export class Ownership {
   }
 
   async adopt(cid: Cid, requestedName = '', began = Number.POSITIVE_INFINITY): Promise<boolean> {
-    await this.#claim(cid)
+    // Kubo has made the pin already, so this write may share the batch of the next.
+    await this.#claim(cid, undefined, changes => this.#parts.records.writeLater(changes))
     // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the name is unknown.
     const name = await this.#parts.names.ofUpload(cid, { signal: this.#parts.signal }).catch(() => undefined)
     if (name === null) return false
@@ -66,7 +67,8 @@ export class Ownership {
     let isClaimed = false
     const claim = () => {
       isClaimed = true
-      return this.#claim(cid, nameInKubo(name))
+      const isHurried = this.#parts.scheduler.isNearlyIdle && this.#parts.scheduler.waiterOf(cid) !== null
+      return this.#claim(cid, nameInKubo(name), changes => this.#parts.records.write(changes, { isHurried }))
     }
     try {
       using _protected = this.#protect(cid)
@@ -116,15 +118,13 @@ export class Ownership {
   }
 
   /** Records that the pin of `cid` is ours, unless it was a manual pin before. */
-  async #claim(cid: Cid, name?: string): Promise<void> {
+  async #claim(cid: Cid, name: string | undefined, write: (changes: readonly RecordChange[]) => Promise<void>): Promise<void> {
     this.#parts.executor.lookups.invalidate(cid)
     const before = await this.#parts.records.get(cid)
     if (isManualPin(before)) return
     // An operation is the only writer of its record.
     if (this.#parts.scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: true } }) || before?.isPinned) return
     const after = { ...this.#parts.executor.newRecord('recursive'), isOurs: true, isPinned: true, name }
-    await this.#parts.records.write([{ cid, before, after }], {
-      isHurried: this.#parts.scheduler.isNearlyIdle && this.#parts.scheduler.waiterOf(cid) !== null
-    })
+    await write([{ cid, before, after }])
   }
 }

@@ -426,7 +426,8 @@ export class KuboTracker implements Tracker {
   }
 
   lookUpEarly(cid: Cid): void {
-    if (this.#startGroups.isActive) return
+    // Kubo has the pin of an upload, and only "not pinned" is reused.
+    if (this.#startGroups.isActive || this.#ownership.isProtected(cid)) return
     if (this.#scheduler.isNearlyIdle && !this.hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
   }
 

@@ -62,11 +62,8 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     pinset,
     storeCheck,
     clock,
-    readBarrier: async options => {
-      // The pin of an upload may be agreed after its call has failed, and this Kubo may have its only copy.
-      await later.parts.consensus.fenceAbandoned(options)
-      await readBarrier(options)
-    },
+    fenceAbandoned: options => later.parts.consensus.fenceAbandoned(options),
+    readBarrier,
     kuboId: () => informer.identity.id,
     kuboOf: peer => monitor.of(peer)?.report.ipfsId,
     isLost: peer => later.parts.roster.candidates.some(({ id, isLost }) => id === peer && isLost)

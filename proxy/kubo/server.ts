@@ -218,6 +218,7 @@ class IpfsProxy implements OpenServer {
     await drain(closed, { closeIdle, destroyAll }, this.#settings.closeTimeoutMs)
     // After the connections: the calls on them use the signal of these tasks.
     await this.#tasks[Symbol.asyncDispose]()
+    this.#failover[Symbol.dispose]()
     this.#upstream[Symbol.dispose]()
   }
 

@@ -169,7 +169,7 @@ export interface CoreApi {
    * The status of `cid` on each peer; `unpinned` everywhere if the CID is not pinned. `local` asks only this peer. `manual` asks the Kubos
    * for manual pins of a CID that is not pinned, and is ignored for a token with a prefix.
    */
-  status(cid: Cid, options?: { local?: boolean | undefined; manual?: boolean | undefined } & ReadOptions): Promise<PinStatus>
+  status(cid: Cid, options?: StatusOptions): Promise<PinStatus>
 
   /** As {@link status}, for many CIDs. */
   statuses(options?: StatusesOptions): AsyncIterable<PinStatus>
@@ -381,6 +381,13 @@ export interface FollowOptions extends Scoped, Abortable {
 
 /** The number of copies that a call waits for: `min` is the replication minimum of the caller's request, `all` every allocated peer. */
 export type WaitLevel = 'min' | 'all'
+
+export interface StatusOptions extends ReadOptions {
+  readonly local?: boolean | undefined
+  readonly manual?: boolean | undefined
+  /** Waits up to this time for the end of an unpin on this peer. For the ports of a peer: HTTP does not carry it. */
+  readonly unpinWaitMs?: number | undefined
+}
 
 export interface StatusesOptions extends ReadOptions {
   /** Only peers with one of these statuses. */

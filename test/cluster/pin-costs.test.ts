@@ -1,7 +1,8 @@
-/** Bounds on the work for one pin, as in `docs/measurements.md`. `tracker/queue/start-groups.test.ts` has those that depend on the rate of pins. */
+/** Bounds on the work for one pin, upload and unpin, as in `docs/measurements.md`. `tracker/queue/start-groups.test.ts` has those that depend on the rate of pins. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { decodeMessage } from '../../cluster/consensus/codec.ts'
+import { keyText } from '../../cluster/state/store/keys.ts'
 import type { Store } from '../../cluster/state/store/store.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
 import type { Cid } from '../../src/types.ts'
@@ -44,6 +45,28 @@ test('a wait for the copies adds one call to each other holder, and one batch in
   assertWithin(costs, { ...bounds, 'call pins/copy': 2, 'unsynced write': 3, 'row read': 33 })
 })
 
+test('an upload is looked up twice in the Kubo that has it, which is not asked to pin it', async t => {
+  const costs = await costsOf(t, async (cluster, cid) => {
+    cluster.kubos[0]?.pins.set(cid, { mode: 'recursive', name: '' })
+    await cluster.pin(cid, { isUploaded: true })
+    await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
+  })
+  const ofWait = { 'call pins/copy': 2, 'unsynced write': 3, 'row read': 36 }
+  assertWithin(costs, { ...bounds, ...ofWait, 'Kubo pin/add': 2, 'deferred write': 10, 'row written': 46 })
+})
+
+test('an unpin is looked up once in each Kubo, and needs no search for new versions', async t => {
+  const unpin = async (cluster: TestCluster, cid: Cid) => {
+    await cluster.unpin(cid)
+    await cluster.status(cid, { local: true, unpinWaitMs: 60_000 })
+    assert.ok(!cluster.kubos[0]?.pins.has(cid))
+  }
+  // Unpins in quick succession share a read barrier, which `tracker/desired.test.ts` shows without a real clock.
+  const calls = { 'call consensus/read': 2, 'Kubo pin/ls': 3, 'Kubo pin/add': 0, 'Kubo pin/rm': 3 }
+  const ofStores = { 'deferred write': 6, 'row written': 48, 'row read': 39 }
+  assertWithin(await costsOf(t, unpin, { arePinned: true }), { ...bounds, ...calls, ...ofStores })
+})
+
 /** Background work adds a fraction of a step to each pin, so only a whole further step fails. */
 function assertWithin(costs: Counts, limits: Counts): void {
   // The leader answers a heartbeat reply with an empty append if entries are in flight.
@@ -51,11 +74,19 @@ function assertWithin(costs: Counts, limits: Counts): void {
   const limitOf = (name: string) => (limits[name] ?? 0) + (name.startsWith('message append') ? probes : 0)
   const above = Object.entries(costs).filter(([name, cost]) => cost >= limitOf(name) + 0.9 && !periodic.test(name))
   assert.deepEqual(above, [])
-  for (const name of ['message append', 'Kubo pin/add', 'synced write']) assert.ok(name in costs, `${name} is counted`)
+  for (const name of ['message append', 'Kubo pin/ls', 'synced write']) assert.ok(name in costs, `${name} is counted`)
 }
 
-/** Pins one CID after another. @returns the mean number of steps of each kind */
-async function costsOf(t: TestContext, pin: (cluster: TestCluster, cid: Cid) => Promise<unknown>): Promise<Counts> {
+/**
+ * Changes one CID after another.
+ * @param options.arePinned the CIDs are pinned before, and `change` removes them
+ * @returns the mean number of steps of each kind
+ */
+async function costsOf(
+  t: TestContext,
+  change: (cluster: TestCluster, cid: Cid) => Promise<unknown>,
+  { arePinned = false } = {}
+): Promise<Counts> {
   const steps: string[] = []
   const { open } = MemoryDisk.prototype
   t.mock.method(MemoryDisk.prototype, 'open', function (this: MemoryDisk, ...args: Parameters<MemoryDisk['open']>) {
@@ -64,13 +95,19 @@ async function costsOf(t: TestContext, pin: (cluster: TestCluster, cid: Cid) => 
   // Periodic checks read the rows of the pins that are under way, so they would add more reads the slower the machine is.
   t.mock.method(KuboTracker.prototype, 'operations', () => [])
   await using cluster = await startCluster({ peers: 3 })
+  const cids = Array.from({ length: pins }, (_, number) => inline(`pin ${number}`))
+  const kubosHave = (count: number) => until(`every Kubo has ${count} pins`, () => cluster.kubos.every(kubo => kubo.pins.size === count))
+  if (arePinned) {
+    for (const cid of cids) await cluster.pin(cid)
+    await kubosHave(pins)
+  }
   steps.length = 0
   const messages = t.mock.method(MemoryRpc.prototype, 'send').mock
   const calls = t.mock.method(MemoryRpc.prototype, 'call').mock
   const kuboCalls = t.mock.method(FakeKubo.prototype as unknown as { answer(path: string): void }, 'answer').mock // it is protected
 
-  for (let number = 0; number < pins; number++) await pin(cluster, inline(`pin ${number}`))
-  await until('every Kubo has the pins', () => cluster.kubos.every(kubo => kubo.pins.size === pins))
+  for (const cid of cids) await change(cluster, cid)
+  await kubosHave(arePinned ? 0 : pins)
 
   for (const [to, channel, payload] of messages.calls.map(call => call.arguments))
     steps.push(`message ${channel === 'raft' ? decodeMessage(payload, { from: to, to }).type : channel}`)
@@ -91,6 +128,10 @@ function recording(store: Store, steps: string[]): Store {
     getMany(keys) {
       steps.push(...keys.map(() => 'row read'))
       return store.getMany(keys)
+    },
+    rows(range, options) {
+      if (keyText(range.gte).startsWith('j/v/')) steps.push('range of version links')
+      return store.rows(range, options)
     },
     write(ops, options) {
       steps.push(`${options.sync ? 'synced' : options.canWait ? 'deferred' : 'unsynced'} write`, ...ops.map(() => 'row written'))

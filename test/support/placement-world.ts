@@ -302,6 +302,7 @@ export class PlacementWorld implements Disposable {
       isHolder: pin => holds(id, pin),
       confirm: (...args) => verifier.confirm(...args),
       pinset,
+      fenceAbandoned: async () => {},
       readBarrier,
       kuboOf: peer => monitor.of(peer)?.report.ipfsId,
       kuboId: () => kubo.id,

@@ -57,6 +57,8 @@ export class VersionLinks {
   /** Set when the subscriptions end. Consensus may still apply changes after that. */
   #stampAtEnd: Uint8Array | undefined
   #completing: Promise<void> | undefined
+  /** Whether the store has any link, or gets one. Many clusters have none, and their unpins then need no range of the store. */
+  #hasAny: Promise<boolean> | undefined
   /** Grows with each snapshot and each deletion of links. A read that overlaps with one is repeated. */
   #revision = 0
   #lastWrite: Promise<void> = Promise.resolve()
@@ -98,9 +100,11 @@ export class VersionLinks {
     for (;;) {
       const revision = this.#revision
       await this.untilComplete(options)
+      this.#hasAny ??= this.#readAny()
+      const hasAny = await this.#hasAny
       const found: Cid[] = []
       // The loop also visits the versions that it adds, each once, so a rollback to an earlier version ends it.
-      const versions = new Set([cid])
+      const versions = new Set(hasAny ? [cid] : [])
       for (const version of versions) {
         options.signal?.throwIfAborted()
         if (version !== cid && (await accepts(version))) found.push(version)
@@ -133,6 +137,7 @@ export class VersionLinks {
   }
 
   #add(links: readonly Link[]): void {
+    if (links.length > 0) this.#hasAny = Promise.resolve(true)
     for (const link of links) this.#added?.add(textOf(link))
     this.#write(links.map(link => ({ type: 'put', key: rowOf(link), value: nothing })))
   }
@@ -150,6 +155,15 @@ export class VersionLinks {
       const [from, to] = keyText(row, prefix.length).split(' ') as [Cid, Cid] // `rowOf` has made the row
       yield { from, to }
     }
+  }
+
+  /** Never rejects: after an error, each search reads the store itself. */
+  #readAny(): Promise<boolean> {
+    const first = this.#parts.store.rows(prefixRange(prefix), { keysOnly: true, limit: 1 })
+    return Array.fromAsync(first).then(
+      rows => rows.length > 0,
+      () => true
+    )
   }
 
   async #complete(): Promise<void> {

@@ -48,10 +48,8 @@ export interface CommandContext extends CallContext {
 type Query = Readonly<Record<string, string>> | Iterable<[string, string]>
 
 export const nameBytesMax = 255
-/** Interval between two checks of a pin that Kubo should remove. */
-const checkMs = 10
-/** After this many checks the call answers, and Kubo removes the pin later. */
-const checksMax = 500
+/** The long polls for a pin that Kubo should remove. After the last one the call answers, and Kubo removes the pin later. */
+const removalPolls = { ms: 250, max: 20 } as const
 
 /** Calls Kubo with the secret of the client. */
 export class KuboForClient {
@@ -164,11 +162,10 @@ export async function waitForPeers(
 
 /** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. A Kubo that is down is not waited for. */
 export async function waitUntilRemoved({ api, kubo, signal }: Pick<CommandContext, 'api' | 'kubo' | 'signal'>, cid: Cid): Promise<void> {
-  for (let checks = 0; checks < checksMax && !kubo.isDown; checks++) {
-    const { peers } = await api.status(cid, { local: true, signal })
+  for (let polls = 0; polls < removalPolls.max && !kubo.isDown; polls++) {
+    const { peers } = await api.status(cid, { local: true, unpinWaitMs: removalPolls.ms, signal })
     const [own] = peers.values()
     if (own?.status !== 'unpinning' && own?.status !== 'unpin_queued') return
-    await new Promise(resolve => setTimeout(resolve, checkMs))
     signal.throwIfAborted()
   }
 }

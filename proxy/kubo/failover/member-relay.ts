@@ -19,6 +19,7 @@ import { changedQuery, splitTarget } from '../http/target.ts'
 import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
 import type { KuboProfile } from './kubo-profile.ts'
+import { MemberConnections, memberConnection } from './member-connections.ts'
 import { MemberResponse } from './member-response.ts'
 import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead } from './relayed-request.ts'
 import type { ReplayableExchange } from './replayable-exchange.ts'
@@ -47,6 +48,8 @@ interface MemberRequest extends Pick<FailoverClient, 'canWait'> {
   readonly headers: readonly Header[]
   readonly relay: Relay
   readonly isUpload: boolean
+  /** The member has the content, so its checks of a new connection against fetching need not be repeated for each request. */
+  readonly isForHolder?: boolean
   /** Has the body, if the request is a client's. */
   readonly exchange?: ReplayableExchange
   /** A member whose answer has not begun within this time has not taken the call. */
@@ -60,10 +63,11 @@ const memberFailures: readonly number[] = [403, 502, otherLayoutStatus]
 const barrierMs = 2_000
 const notTaken = new ClusterError({ code: 'kubo_unreachable' }, 'the holder has not taken the call')
 
-export class MemberRelay {
+export class MemberRelay implements Disposable {
   readonly #parts: MemberRelayParts
   readonly #waitFor: () => ProxyWaitLevel
   readonly #failures: RateLimitedLine
+  readonly #connections = new MemberConnections()
 
   constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: () => ProxyWaitLevel }) {
     this.#parts = parts
@@ -124,8 +128,12 @@ export class MemberRelay {
   askHolder(holder: PeerId, head: RequestHead, { address, hasToken, ...limits }: HolderClient): Promise<MemberResponse | undefined> {
     const { path, query } = targetForMember(head)
     const headers = headersFor(head, { hasToken, waitFor: this.#waitFor() })
-    const request = { target: `${path}?${query}`, headers, relay: { address }, isUpload: false, ...limits }
+    const request = { target: `${path}?${query}`, headers, relay: { address }, isUpload: false, isForHolder: true, ...limits }
     return this.#askInTurn([holder], request, notTaken).catch(() => undefined)
+  }
+
+  [Symbol.dispose](): void {
+    this.#connections[Symbol.dispose]()
   }
 
   #requestOf(
@@ -152,7 +160,9 @@ export class MemberRelay {
       try {
         using held = new DisposableStack()
         const answer = held.use(await this.#send(member, { ...request, relay }))
+        const sentMs = performance.now()
         const { status } = await answer.head(request.silenceMs)
+        if (request.isForHolder) this.#parts.cluster.recordAnswer(member, performance.now() - sentMs)
         if (!memberFailures.includes(status)) {
           held.move()
           return answer
@@ -168,11 +178,13 @@ export class MemberRelay {
     throw failure
   }
 
-  async #send(member: PeerId, { target, headers, relay, isUpload, exchange, signal }: MemberRequest): Promise<MemberResponse> {
-    const connection = await this.#parts.cluster.connect(member, { isUpload, signal })
-    connection.write(relayedHead(target, headers, relay), 'latin1')
-    if (exchange) sendBody(exchange, connection)
-    return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), signal })
+  async #send(member: PeerId, { target, headers, relay, isUpload, isForHolder, exchange, signal }: MemberRequest): Promise<MemberResponse> {
+    const idle = isForHolder ? this.#connections.take(member) : undefined
+    const connection = idle ?? memberConnection(await this.#parts.cluster.connect(member, { isUpload, signal }))
+    connection.stream.write(relayedHead(target, headers, relay), 'latin1')
+    if (exchange) sendBody(exchange, connection.stream)
+    const keep = isForHolder ? () => this.#connections.keep(member, connection) : undefined
+    return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), keep, signal })
   }
 }
 

@@ -1,6 +1,14 @@
 /** The response of another member's proxy, read no faster than it is used. */
-import type { Duplex } from 'node:stream'
 import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
+import type { MemberConnection } from './member-connections.ts'
+
+interface MemberResponseOptions {
+  /** Called for `100 Continue`. */
+  readonly onContinue: () => void
+  /** Takes over the connection if it can carry another request. */
+  readonly keep?: (() => void) | undefined
+  readonly signal: AbortSignal
+}
 
 /** Owns the connection. Closing it ends the call at the member. The methods throw if the response breaks off. */
 export class MemberResponse implements Disposable {
@@ -8,13 +16,15 @@ export class MemberResponse implements Disposable {
   readonly #parser: ResponseParser
   readonly #signal: AbortSignal
   readonly #close: () => void
+  readonly #keep: (() => void) | undefined
+  #isDisposed = false
   readonly #content: Buffer[] = []
   #head: ResponseHead | undefined
   #trailers: string | undefined
 
-  /** @param options.onContinue called for `100 Continue` */
-  constructor(connection: Duplex, { onContinue, signal }: { readonly onContinue: () => void; readonly signal: AbortSignal }) {
-    this.#reads = connection[Symbol.asyncIterator]()
+  constructor({ stream, reads }: MemberConnection, { onContinue, keep, signal }: MemberResponseOptions) {
+    this.#reads = reads
+    this.#keep = keep
     this.#parser = new ResponseParser({
       head: head => {
         if (head.status === 100) onContinue()
@@ -27,7 +37,7 @@ export class MemberResponse implements Disposable {
     })
     this.#parser.sent({ method: 'POST' })
     this.#signal = signal
-    this.#close = () => connection.destroy()
+    this.#close = () => stream.destroy()
     if (signal.aborted) this.#close()
     else signal.addEventListener('abort', this.#close)
   }
@@ -53,8 +63,11 @@ export class MemberResponse implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    if (this.#isDisposed) return
+    this.#isDisposed = true
     this.#signal.removeEventListener('abort', this.#close)
-    this.#close()
+    if (this.#keep && this.#parser.isIdle && !this.#parser.isClosing) this.#keep()
+    else this.#close()
   }
 
   async #read(silenceMs: number | undefined): Promise<void> {

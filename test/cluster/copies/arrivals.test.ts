@@ -8,8 +8,9 @@ import type { CopyErrorCode } from '../../../cluster/kubo/copy-errors.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { CopiesWorld, copy, intact, noObserver } from '../../support/copies-world.ts'
-import { MemoryNetwork } from '../../support/memory-rpc.ts'
+import { MemoryNetwork, MemoryRpc } from '../../support/memory-rpc.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
+import { until } from '../../support/until.ts'
 
 const ids = ['peer-a', 'peer-b', 'peer-c'] as [PeerId, PeerId, PeerId]
 const [a, b, c] = ids
@@ -201,4 +202,21 @@ test('an upload whose receiver dies before any count is lost, also under a leade
     await world.count(a)
     assert.deepEqual(await world.count(a), { lost: [one], never: [] })
   }
+})
+
+test('uploads in quick succession share one call to each witness, which leaves out those that were removed', async t => {
+  const world = await new World(ids).start()
+  const calls = t.mock.method(MemoryRpc.prototype, 'call').mock
+  const uploads = Array.from({ length: 10 }, (_, number) => inline(`upload ${number}`))
+  for (const cid of uploads) {
+    world.change(cid, { allocations: [b] })
+    await world.arrivals(b).noteUpload({ cid, allocations: [b] })
+  }
+  const pins = uploads.map(cid => world.pins.get(cid) ?? assert.fail())
+  const arrivedAtWitness = () => pins.filter(pin => world.arrivals(c).of(pin) === 'arrived').length
+  await until('the witness knows of the first', () => arrivedAtWitness() === 1)
+  world.change(uploads[5] ?? assert.fail(), null)
+  await world.clock.advance(250)
+  await until('the witness knows of the others', () => arrivedAtWitness() > 1)
+  assert.deepEqual([arrivedAtWitness(), calls.callCount()], [9, 2 * (ids.length - 1)])
 })

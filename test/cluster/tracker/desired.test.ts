@@ -24,6 +24,7 @@ class Member {
   onRead = () => {}
   kuboId: string | null
   barrier: () => Promise<void> = async () => {}
+  fence: () => Promise<void> = async () => {}
   readonly reportedKubos = new Map<PeerId, string | null>()
   readonly lost = new Set<PeerId>()
   readonly trackerCalls: string[] = []
@@ -61,6 +62,7 @@ class Member {
       isHolder: pin => holds(id, pin),
       confirm: (...args) => verifier.confirm(...args),
       pinset,
+      fenceAbandoned: () => this.fence(),
       readBarrier: () => this.barrier(),
       kuboId: () => this.kuboId,
       kuboOf: peer => this.reportedKubos.get(peer),
@@ -181,6 +183,33 @@ test('a peer that cannot find out what is agreed now removes nothing', async () 
   const stop = new AbortController()
   stop.abort(new Error('stopped'))
   await assert.rejects(first.desired.isSpare(cid, { signal: stop.signal }), /stopped/)
+})
+
+test('removals in quick succession share a read barrier, but none passes a failed proposal, and a move has its own', async t => {
+  const members = three()
+  const [first, second] = members
+  first.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
+  const barriers = t.mock.method(first, 'barrier').mock
+  const barriersOfRemoval = async () => {
+    barriers.resetCalls()
+    first.apply(undefined, 4)
+    assert.equal(await isSpare(first), true)
+    return barriers.callCount()
+  }
+  assert.deepEqual([await barriersOfRemoval(), await barriersOfRemoval()], [1, 0])
+  await first.clock.advance(251)
+  assert.deepEqual([await barriersOfRemoval(), await barriersOfRemoval()], [1, 0])
+  const wallMs = first.clock.wallMs()
+  t.mock.method(first.clock, 'wallMs', () => wallMs + 60_000)
+  assert.equal(await barriersOfRemoval(), 1, 'the machine was suspended')
+
+  second.hasPin = true
+  for (const member of members) member.apply(on([b]), 5)
+  barriers.resetCalls()
+  assert.deepEqual([await isSpare(first), barriers.callCount()], [true, 2])
+  first.apply(undefined, 6)
+  first.fence = () => Promise.reject(new Error('nobody leads'))
+  assert.equal(await isSpare(first), false)
 })
 
 test('the tracker is notified of what this peer is to hold, and of the rest only what it held', async () => {

@@ -62,13 +62,13 @@ export const commands: Readonly<Record<string, Command>> = {
     const { query, emit } = request
     const Type = query.get('type') as PinMode // peers always name it
     const named = (Name: string) => (query.get('names') === 'true' && Name !== '' ? { Name } : {})
-    const cid = query.get('arg') as Cid | null
-    if (cid !== null) {
-      const pin = kubo.pins.get(cid)
+    const entryOf = (cid: string) => {
+      const pin = kubo.pins.get(cid as Cid)
       if (pin?.mode !== Type) throw new CommandError(`path '${cid}' is not pinned`)
       const hasName = Number(kubo.version.split('.')[1]) >= 38
-      return emit({ Keys: { [cid]: { Type, Name: '', ...(hasName && named(pin.name)) } } })
+      return [cid, { Type, Name: '', ...(hasName && named(pin.name)) }]
     }
+    if (query.has('arg')) return emit({ Keys: Object.fromEntries(query.getAll('arg').map(entryOf)) })
     const listed = [...kubo.pins].filter(([, { mode }]) => mode === Type)
     // The list is a snapshot, which is out of date when it arrives.
     await kubo.work(kubo.blockMs * kubo.diskTimeShare, request)

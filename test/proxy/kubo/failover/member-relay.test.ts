@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { type Duplex, duplexPair } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { memberConnection } from '../../../../proxy/kubo/failover/member-connections.ts'
 import { MemberResponse } from '../../../../proxy/kubo/failover/member-response.ts'
 import { relayedHead } from '../../../../proxy/kubo/failover/relayed-request.ts'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
@@ -54,7 +55,7 @@ test('a member takes no call that is about its node', async () => {
     const [near, far] = duplexPair()
     accept(far)
     near.write(relayedHead(`/api/v0/${path}`, [], { address: '' }))
-    using response = new MemberResponse(near, { onContinue() {}, signal: new AbortController().signal })
+    using response = new MemberResponse(memberConnection(near), { onContinue() {}, signal: new AbortController().signal })
     assert.equal((await response.head()).status, path === 'cat?arg=x' ? 200 : 403, path)
   }
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
@@ -60,6 +60,30 @@ test('a holder answers reads of content, and this Kubo the calls that mean it', 
   await using holder = await ScriptedKubo.start(scripts('holder'))
   await using proxy = await open(kubo, clusterOf(holder))
   for (const [at, path] of paths.entries()) assert.equal((await call(proxy, path)).text, at < relayed.length ? 'holder' : 'own', path)
+})
+
+test('reads share a connection to their holder, but not one whose answer was left unread, or that the holder has ended', async () => {
+  const sockets: Socket[] = []
+  const cat: Scripted = ({ socket }, response, query) => {
+    sockets.push(socket)
+    if (query.has('length')) response.write('the beginning')
+    else response.end(`answer ${sockets.length}`)
+  }
+  await using kubo = await ScriptedKubo.start({ cat: answers('own') })
+  await using holder = await ScriptedKubo.start({ cat })
+  await using proxy = await open(kubo, clusterOf(holder))
+  const read = async () => (await call(proxy, `cat?arg=${cid}`)).text
+  assert.deepEqual([await read(), await read()], ['answer 1', 'answer 2'])
+  const unread = await fetch(`${proxy.url}/api/v0/cat?arg=${cid}&length=99`, { method: 'POST' })
+  await unread.body?.cancel()
+  await until('the holder sees the client leave', () => sockets[2]?.destroyed)
+  assert.equal(await read(), 'answer 4')
+  await once(sockets[3]?.end() ?? assert.fail(), 'close')
+  assert.equal(await read(), 'answer 5')
+  assert.deepEqual(
+    sockets.map(socket => sockets.indexOf(socket)),
+    [0, 0, 0, 3, 4]
+  )
 })
 
 test("this Kubo's access rules apply to a read that a holder would answer", async () => {
