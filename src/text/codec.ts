@@ -70,8 +70,11 @@ const decoders = new Map<string, MultibaseDecoder<string>>(bases.map(base => [ba
 const slowDigitsMax = 1_024
 /** Prefixes of base 10, 36 and 58, and the first letter of version 0, which has no prefix. */
 const slowPrefixes = '9kKzZQ'
+/** A prefix and four bytes. The library refuses a shorter text by an exception, which takes longer than to parse a CID. */
+const cidLengthMin = 5
 
 function decodeCid(text: string): CID | undefined {
+  if (text.length < cidLengthMin) return undefined
   if (text.length > slowDigitsMax && slowPrefixes.includes(text.charAt(0))) return undefined
   try {
     // A CID of version 0 has no prefix, so no decoder begins with its "Q". The library then uses base58btc.
@@ -94,11 +97,16 @@ export function tryCid(text: string): Cid | undefined {
     remember(text as Cid, bytes)
     return text as Cid // a canonical text always has bytes
   }
+  // Version 0 has only one text, which is slow to decode, and a call names it at several steps.
+  const isVersion0 = text.startsWith('Qm')
+  if (isVersion0 && recentBytes.get(text as Cid) !== undefined) return text as Cid
   const cid = decodeCid(text)
   if (cid === undefined) return undefined
   try {
     // `cid.toString()` would return the text as it came if the base is the same.
-    return cidFromBytes(cid.bytes)
+    const canonical = cidFromBytes(cid.bytes)
+    if (isVersion0) remember(canonical, cid.bytes)
+    return canonical
   } catch {
     return undefined
   }

@@ -81,7 +81,7 @@ export function ipfsProxyPage(): string {
           'This Kubo if it has the pin, otherwise a holder whose copy is complete. If there is none, or none answers, this Kubo fetches the content.'
         ],
         [
-          'the same of a pin whose holders are all distant, with round trips of about 25 ms or more; or of a CID that is not the root of a pin',
+          'the same of a pin whose holders are all distant, with round trips of about 50 ms or more; or of a CID that is not the root of a pin',
           'This Kubo, which keeps the blocks until its next garbage collection. With less than 40 % of its usable space left, a member that has the CID.'
         ],
         [
