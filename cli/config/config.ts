@@ -16,7 +16,6 @@ import {
   duration,
   endpoints,
   flag,
-  flagOr,
   headerNames,
   headers,
   hostNames,
@@ -26,6 +25,7 @@ import {
   methods,
   networks,
   origins,
+  orWord,
   password,
   peerAddresses,
   peerIds,
@@ -39,8 +39,8 @@ import {
 } from './kinds.ts'
 import { type ConfigKey, configKeysIn, inert, keySection, type Row, row } from './rows.ts'
 
-export const defaultPinsAtOnce = 20
-export const defaultRecoverIntervalMs = 720_000
+/** The numbers from which `auto` starts. In a file of format 1, these numbers themselves mean `auto`. */
+export const autoBases = { repinPinsAtOnce: 20, pinRecoverIntervalMs: 720_000 } as const
 
 /** Most clusters do not need these keys. */
 const rare = { isTemporary: true } as const
@@ -84,9 +84,11 @@ export const rows = {
     stateSyncIntervalMs: row('state_sync_interval', duration({ leastMs: 1_000 }), 300_000, 'How often expired pins are removed.'),
     pinRecoverIntervalMs: row(
       'pin_recover_interval',
-      duration({ leastMs: 1_000 }),
-      defaultRecoverIntervalMs,
-      'How often the pins of this peer are compared with those in its Kubo. The default grows in proportion above 100,000 pins in Kubo. Any other interval is kept exactly.'
+      orWord(duration({ leastMs: 1_000 }), 'auto'),
+      'auto',
+      'How often the pins of this peer are compared with those in its Kubo. auto is 12 minutes, and grows in proportion above 100,000 pins in Kubo.',
+      // ipfs-cluster would refuse the word, and the file should still work after a move back to it.
+      rare
     ),
     replicationFactorMin: row(
       'replication_factor_min',
@@ -389,7 +391,7 @@ export const rows = {
     ),
     autoGc: row(
       'auto_gc',
-      flagOr('marked'),
+      orWord(flag, 'marked'),
       false,
       'Collect garbage in the Kubo of this peer when three quarters of its space are in use. That deletes all blocks that are neither pinned nor in MFS, also those of other programs. With marked, only if Datastore.Spec.flotillaAutoGC is true in the configuration of that Kubo.',
       rare
@@ -416,9 +418,9 @@ export const rows = {
     ),
     repinPinsAtOnce: row(
       'repin_pins_at_once',
-      integer({ least: 1, most: 1_000 }),
-      defaultPinsAtOnce,
-      'Number of pins that are copied at the same time to replace lost copies, drain peers or fill new ones. At the default, 50 pins of up to 256 KiB count as one, and a cluster gets at least 4 for each member. Any other number is kept exactly.'
+      orWord(integer({ least: 1, most: 1_000 }), 'auto'),
+      'auto',
+      'Number of pins that are copied at the same time to replace lost copies, drain peers or fill new ones. auto is 20, or 4 for each member if that is more, and counts 50 pins of up to 256 KiB as one.'
     ),
     repinBytesPerSecond: row(
       'repin_bytes_per_second',
@@ -526,6 +528,13 @@ export const rows = {
       webhook,
       null,
       'Address that gets a JSON message by POST when a problem begins and when it ends. Set it on every peer: one of them sends each message.'
+    ),
+    configFormat: row(
+      'config_format',
+      integer({ least: 1, most: 2 }),
+      1,
+      'Format of this file. "flotilla init" writes 2. In format 1, which ipfs-cluster and flotilla 0.6.0 write, a repin_pins_at_once of 20 and a pin_recover_interval of 12m mean auto.',
+      { inNewFile: 2 }
     ),
     logLevel: row('log_level', choice('debug', 'info', 'warn', 'error', 'silent'), 'info', 'Lowest level of the lines that are logged.'),
     closeTimeoutMs: row('close_timeout', duration(), 3_000, 'Time limit for running calls when the peer stops.')

@@ -57,12 +57,16 @@ export const flag: Kind<boolean> = {
   toJson: value => value
 }
 
-export function flagOr<const Word extends string>(word: Word): Kind<boolean | Word> {
+/** A value of `kind`, or `word` in its place. */
+export function orWord<T extends boolean | number, const Word extends string>(kind: Kind<T>, word: Word): Kind<T | Word> {
+  const isWord = (value: unknown): value is Word => value === word
   return {
-    expected: `true, false or ${word}`,
-    fromJson: value => (value === word ? word : flag.fromJson(value)),
-    fromText: value => (value.trim().toLowerCase() === word ? word : flag.fromText(value)),
-    toJson: value => value
+    expected: `${kind.expected}, or ${word}`,
+    fromJson: value => (isWord(value) ? word : kind.fromJson(value)),
+    fromText: value => (isWord(value.trim().toLowerCase()) ? word : kind.fromText(value)),
+    toJson: value => (isWord(value) ? word : kind.toJson(value)),
+    doubt: value => (isWord(value) ? undefined : kind.doubt?.(value)),
+    keepsOnEmptyText: kind.keepsOnEmptyText ?? false
   }
 }
 

@@ -6,7 +6,7 @@
 import { type ClusterError, cannotStart } from '../../src/errors.ts'
 import { syntaxErrorPosition } from '../../src/pin-files/json-syntax-error.ts'
 import { areValidFactors, expectedFactors } from '../../src/policy.ts'
-import { type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
+import { autoBases, type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
 import { isInContainer, textIn, type Variables } from './environment.ts'
 import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
 import { isRecord, shown } from './kinds.ts'
@@ -46,6 +46,7 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
   const set = new Map(fromVariables(variables))
   const values = new Map<ConfigKey, unknown>([...configKeys.map(key => [key, key.row.default] as const), ...found.values, ...set])
   for (const [key, value] of inheritedValues(values, { inFile: found.values, inVariables: set })) values.set(key, value)
+  for (const key of formerlyAuto(values)) values.set(key, 'auto')
   const table = nested(values)
   const api = isRecord(json.api) ? json.api : undefined
   const ofGateway = [...set.keys()].filter(({ names }) => names[1] === optInServer)
@@ -93,6 +94,17 @@ function inheritedValues(
     const isOwn = inFile.has(key) && !(inVariables.has(parent) && inFile.get(key) === key.row.default)
     return isOwn ? [] : [[key, values.get(parent)] as const]
   })
+}
+
+/** The keys whose numbers mean `auto`, because `init` has written them into every file of format 1. */
+function formerlyAuto(values: ReadonlyMap<ConfigKey, unknown>): readonly ConfigKey[] {
+  const format = configKeys.find(({ row }) => row === rows.flotilla.configFormat)
+  if (format && values.get(format) !== 1) return []
+  const bases = new Map<unknown, number>([
+    [rows.flotilla.repinPinsAtOnce, autoBases.repinPinsAtOnce],
+    [rows.cluster.pinRecoverIntervalMs, autoBases.pinRecoverIntervalMs]
+  ])
+  return configKeys.filter(key => bases.has(key.row) && values.get(key) === bases.get(key.row))
 }
 
 /** The values that variables set. */

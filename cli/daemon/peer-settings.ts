@@ -6,7 +6,7 @@ import { tagsIn } from '../../src/policy.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
 import type { Multiaddr } from '../../src/types.ts'
-import { type Config, defaultPinsAtOnce, defaultRecoverIntervalMs } from '../config/config.ts'
+import { autoBases, type Config } from '../config/config.ts'
 import { environment } from '../config/environment.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
@@ -79,8 +79,8 @@ export function peerSettings(
     isTokenRequired: flotilla.requireToken,
     tracker: {
       concurrentPins: stateless.concurrentPins,
-      recoverIntervalMs: cluster.pinRecoverIntervalMs,
-      isIntervalChosen: cluster.pinRecoverIntervalMs !== defaultRecoverIntervalMs,
+      recoverIntervalMs: cluster.pinRecoverIntervalMs === 'auto' ? autoBases.pinRecoverIntervalMs : cluster.pinRecoverIntervalMs,
+      isIntervalChosen: cluster.pinRecoverIntervalMs !== 'auto',
       priorityMaxAgeMs: stateless.priorityPinMaxAgeMs,
       priorityMaxRetries: stateless.priorityPinMaxRetries,
       takesOver: flotilla.takeOverPins
@@ -92,9 +92,8 @@ export function peerSettings(
     readsFromHolders: flotilla.readFromHolders,
     restoring: {
       delayMs: cluster.disableRepinning ? null : flotilla.repinDelayMs,
-      pinsAtOnce: flotilla.repinPinsAtOnce,
-      // `flotilla init` writes the default into the file, so that number is nobody's choice.
-      isElastic: flotilla.repinPinsAtOnce === defaultPinsAtOnce,
+      pinsAtOnce: flotilla.repinPinsAtOnce === 'auto' ? autoBases.repinPinsAtOnce : flotilla.repinPinsAtOnce,
+      isElastic: flotilla.repinPinsAtOnce === 'auto',
       bytesPerSecond: flotilla.repinBytesPerSecond
     },
     publishing: publishingPace(flotilla.followerIntervalMs),

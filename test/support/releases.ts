@@ -50,12 +50,14 @@ export async function releasedProgram(commit: string): Promise<string> {
   return join(cached, 'cli/bin.js')
 }
 
-/** Takes the keys that no release knows out of a new `service.json`, if `command` runs a release: that would refuse the file. */
+/** Takes the keys and values that no release knows out of a new `service.json`, if `command` runs a release: that would refuse the file. */
 export async function fitConfigTo(command: readonly string[], folder: string): Promise<void> {
   if (!command.some(word => word.includes('bundled-releases'))) return
   const file = join(folder, 'service.json')
   const config = JSON.parse(await readFile(file, 'utf8'))
   delete config.flotilla.read_from_holders
+  delete config.flotilla.config_format
+  if (config.flotilla.repin_pins_at_once === 'auto') delete config.flotilla.repin_pins_at_once
   await writeFile(file, JSON.stringify(config))
 }
 

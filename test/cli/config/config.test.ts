@@ -29,7 +29,7 @@ test('an empty object is a whole configuration: the defaults of ipfs-cluster, ov
   assert.deepEqual(config.cluster.listenMultiaddress, ['/ip4/0.0.0.0/tcp/9096'])
   assert.equal(config.cluster.secret, null)
   assert.deepEqual([config.cluster.replicationFactorMin, config.cluster.replicationFactorMax], [-1, -1])
-  assert.equal(config.cluster.pinRecoverIntervalMs, 12 * 60_000)
+  assert.equal(config.cluster.pinRecoverIntervalMs, 'auto')
   assert.deepEqual(config.api.restapi?.httpListenMultiaddress, ['/ip4/127.0.0.1/tcp/9094'])
   assert.deepEqual(config.api.restapi?.corsExposedHeaders, ['Content-Type', 'X-Stream-Output', 'X-Chunked-Output', 'X-Content-Length'])
   assert.deepEqual(config.api.ipfsproxy?.listenMultiaddress, ['/ip4/127.0.0.1/tcp/9095'])

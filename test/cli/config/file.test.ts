@@ -4,7 +4,7 @@ import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { editConfig, formatConfig, loadConfig, peerFolder, writeConfig } from '../../../cli/config/file.ts'
-import { changesFromVariables } from '../../../cli/config/parse.ts'
+import { changesFromVariables, parseConfig } from '../../../cli/config/parse.ts'
 import { isFault } from '../../../src/errors.ts'
 import { Secret } from '../../../src/secret.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
@@ -122,3 +122,18 @@ async function temporaryFolder() {
   const path = await mkdtemp(join(tmpdir(), 'flotilla-config-'))
   return { path, [Symbol.asyncDispose]: () => rm(path, { recursive: true, force: true }) }
 }
+
+test('in a new file every number is kept exactly, and in an older one the two numbers that its init wrote mean auto', () => {
+  const paceOf = (file: object, variables = {}) => {
+    const { cluster, flotilla } = parseConfig(JSON.stringify(file), { file: 'service.json', variables }).config
+    return [flotilla.repinPinsAtOnce, cluster.pinRecoverIntervalMs]
+  }
+  const fresh = JSON.parse(formatConfig({}))
+  assert.deepEqual([fresh.flotilla.repin_pins_at_once, fresh.cluster.pin_recover_interval], ['auto', undefined])
+  assert.deepEqual(paceOf(fresh), ['auto', 'auto'])
+  const numbers = { CLUSTER_FLOTILLA_REPINPINSATONCE: '20', CLUSTER_PINRECOVERINTERVAL: '12m' }
+  assert.deepEqual(paceOf(fresh, numbers), [20, 720_000])
+  assert.deepEqual(paceOf({}, numbers), ['auto', 'auto'])
+  assert.deepEqual(paceOf({ cluster: { pin_recover_interval: '12m0s' }, flotilla: { repin_pins_at_once: 20 } }), ['auto', 'auto'])
+  assert.deepEqual(paceOf({ cluster: { pin_recover_interval: '13m0s' }, flotilla: { repin_pins_at_once: 21 } }), [21, 780_000])
+})

@@ -32,6 +32,7 @@ function otherTextOf({ row }: ConfigKey): string {
     ...(typeof initial === 'boolean' ? [String(!initial)] : []),
     ...(typeof initial === 'number' ? [String(initial + 1), '0.5'] : []),
     '77s',
+    '77',
     'ab'.repeat(32),
     '/ip4/10.0.0.1/tcp/1',
     '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN',
