@@ -1,19 +1,14 @@
-/**
- * `npm test`: types, lint, import rules, unit tests, and a smoke test, on real Kubos if there are any. `npm run test:all`: all tests. With
- * glob patterns as arguments: only those files. `--build` first builds the optional programs, whose tests are otherwise skipped unless they
- * are cached. `--part` runs one part of all tests. `--coverage` reports which lines the tests have run. `--freeze` and `--lag`
- * provoke races: see the README.
- */
+/** `npm test` and `npm run test:all`. `support/run-options.ts` describes the arguments. */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { matchesGlob, resolve } from 'node:path'
-import { parseArgs } from 'node:util'
 import { downloadKubo } from '../cli/up/kubo/download.ts'
 import { ensureKubo, findKubo, kuboVersion } from '../cli/up/kubo-binary.ts'
 import { messageOf } from '../src/errors.ts'
 import { type Check, groupedTestFile, root, runChecks, testFile } from './support/checks.ts'
 import { reportCoverage } from './support/coverage.ts'
+import { inShard, readRunOptions, usage } from './support/run-options.ts'
 import { clockFor, withDaemons } from './support/test-kinds.ts'
 
 if (Number.parseInt(process.versions.node, 10) < 24) {
@@ -23,18 +18,16 @@ if (Number.parseInt(process.versions.node, 10) < 24) {
   process.exit(1)
 }
 
-const { values: flags, positionals: patterns } = parseArgs({
-  options: {
-    all: { type: 'boolean', default: false },
-    build: { type: 'boolean', default: false },
-    part: { type: 'string' },
-    coverage: { type: 'boolean', default: false },
-    freeze: { type: 'boolean', default: false },
-    lag: { type: 'boolean', default: false }
-  },
-  allowPositionals: true
-})
+const { patterns, ...flags } = await Promise.try(() =>
+  readRunOptions(process.argv.slice(2), { root, cwd: process.env.INIT_CWD ?? process.cwd() })
+).catch(error => exitWith(`${messageOf(error)}\n\n${usage}`))
+if (flags.help) {
+  console.log(usage)
+  process.exit(0)
+}
 
+/** With `--strict`, a test may be skipped only for these reasons, which lie in the versions of Debian's and Ubuntu's packages. */
+const expectedSkips = [/this nginx drops trailers$/, /Caddy before 2\.8 hides that$/]
 /** An unchanged `ipfs` program pins through any peer, and all Kubos get copies. */
 const smokeTest = 'test/e2e/replication.test.ts'
 /** `npm test` leaves these out. */
@@ -126,7 +119,8 @@ const files = globSync('test/**/*.test.ts', { cwd: root })
   .map(file => ({ file, rank: rankOf(file) }))
   .sort((one, other) => one.rank - other.rank || one.file.localeCompare(other.file))
   .map(({ file }) => file)
-if (files.length === 0) throw new Error(`no test file matches ${patterns.join(' ')}`)
+const unmatched = patterns.find(pattern => !files.some(file => matchesGlob(file, pattern)))
+if (unmatched !== undefined) exitWith(`no test file matches ${unmatched}: their names end in .test.ts, and they are below test/`)
 
 // Daemons and commands start in half the time from the bundle. If this fails, they run from the sources.
 if (!flags.coverage) spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
@@ -201,7 +195,7 @@ function recordCoverage(): string {
   return folder
 }
 
-const isOnlyTests = patterns.length > 0 || flags.coverage
+const isOnlyTests = patterns.length > 0 || flags.coverage || flags.namePattern !== undefined
 
 function checksOfParts(): readonly Check[] {
   const parts: Readonly<Record<string, readonly Check[]>> = {
@@ -216,16 +210,21 @@ function checksOfParts(): readonly Check[] {
 const recordings = flags.coverage ? recordCoverage() : undefined
 useMemoryForTemporaryFiles()
 if (flags.lag) process.env.NODE_OPTIONS = `--import=${import.meta.resolve('./support/lag.js')}`
-const checks = flags.all ? checksOfParts() : [...(isOnlyTests ? [] : [...staticChecks, fewSeeds]), ...tests]
+const ofAllShards = flags.all ? checksOfParts() : [...(isOnlyTests ? [] : [...staticChecks, fewSeeds]), ...tests]
+const nameOptions = flags.namePattern === undefined ? [] : [`--test-name-pattern=${flags.namePattern}`]
+const checks = inShard(ofAllShards, flags.shard).map(check => ({ ...check, args: [...nameOptions, ...check.args], isFrozen: flags.freeze }))
 const untested = [
   ...(flags.all ? ['the Docker image is not built, and no container is started: the tests use no container engine'] : []),
   ...(kubo === undefined && !flags.all && files.includes(smokeTest)
     ? [`the smoke test ran on the built-in node. To test on Kubo, ${kuboAdvice}`]
     : [])
 ]
-const hasPassed = await runChecks([...(flags.build ? builds : []), ...checks.map(check => ({ ...check, isFrozen: flags.freeze }))], {
+const hasPassed = await runChecks([...(flags.build ? builds : []), ...checks], {
   limitMs: 4_800_000,
-  untested
+  untested,
+  expectedSkips: flags.strict ? expectedSkips : undefined,
+  needsTests: flags.namePattern !== undefined,
+  logFolder: flags.logs
 })
 if (recordings !== undefined) reportCoverage({ root, recordings })
 process.exit(hasPassed ? 0 : 1)

@@ -43,8 +43,8 @@ jobs:
       - name: Install the programs that the tests use
         run: |
           sudo apt-get update
-          sudo apt-get install -y --no-install-recommends caddy etcd-client etcd-server nftables
-          sudo systemctl stop caddy etcd
+          sudo apt-get install -y --no-install-recommends caddy etcd-client etcd-server haproxy nftables
+          sudo systemctl stop caddy etcd haproxy
 
       - run: npm ci
 

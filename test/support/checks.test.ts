@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -35,4 +35,25 @@ test('files of a group share a process until one fails, and each kind of failure
     files.map(([name, verdict]) => [name, verdict])
   )
   assert.match(output, /^Something failed/m)
+})
+
+test('with a list of expected skips any other fails the run, and the output of a failed file is kept', () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'flotilla-checks-'))
+  const pathOf = (name: string) => join(folder.path, name)
+  const verdictOf = (code: string) => {
+    writeFileSync(pathOf('one.mjs'), `import { test } from "node:test"; ${code}`)
+    const runner = `
+      import { runChecks, testFile } from ${JSON.stringify(import.meta.resolve('./checks.ts'))}
+      const check = { ...testFile(${JSON.stringify(pathOf('one.mjs'))}), name: 'test/one' }
+      console.log(await runChecks([check], { limitMs: Infinity, expectedSkips: [/too old$/], logFolder: ${JSON.stringify(pathOf('logs'))} }))`
+    writeFileSync(pathOf('runner.mjs'), runner)
+    return execFileSync(process.execPath, [pathOf('runner.mjs')], { encoding: 'utf8', env: {} })
+      .trim()
+      .endsWith('true')
+  }
+  assert.equal(verdictOf('test("a", { skip: "nginx is too old" }, () => {})'), true)
+  assert.equal(verdictOf('test("a", { skip: "it needs root" }, () => {})'), false)
+  assert.deepEqual(readdirSync(pathOf('logs')), [])
+  assert.equal(verdictOf('test("a", () => { throw new Error("the cause") })'), false)
+  assert.match(readFileSync(pathOf('logs/test-one.log'), 'utf8'), /the cause/)
 })

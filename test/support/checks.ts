@@ -1,5 +1,6 @@
 /** Runs checks, each once, as a program in a process group of its own with a time limit. Prints a line for each, and a summary. */
 import { spawn } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { resolve } from 'node:path'
 import { cpuSeconds, nextFilePattern, testMsOf } from './test-process.ts'
@@ -29,6 +30,12 @@ export interface ChecksOptions {
   readonly limitMs: number
   /** What the run never covers, for the list of skipped tests. */
   readonly untested?: readonly string[]
+  /** If it is set, any other skip fails the run. */
+  readonly expectedSkips?: readonly RegExp[] | undefined
+  /** Whether the run fails if it has no test, as after a mistyped name. */
+  readonly needsTests?: boolean
+  /** Gets the whole output of each failed check. */
+  readonly logFolder?: string | undefined
 }
 
 interface Result {
@@ -102,9 +109,13 @@ export async function runChecks(checks: readonly Check[], options: ChecksOptions
   for (const phase of Object.values(phases)) results.push(...(await runAll(byPhase.get(phase) ?? [], phase, endMs)))
   const failed = results.filter(isFailure)
   const unstarted = checks.filter(check => !results.some(result => result.check === check))
-  const hasPassed = failed.length + unstarted.length === 0
+  const { expectedSkips, logFolder } = options
+  const unexpected = expectedSkips ? results.flatMap(skippedIn).filter(line => !expectedSkips.some(reason => reason.test(line))) : []
+  if (logFolder !== undefined) writeLogs(logFolder, results)
   const sum = (of: (result: Result) => number) => results.reduce((total, result) => total + of(result), 0)
   const count = (kind: string) => sum(({ output }) => Number(new RegExp(`^ℹ ${kind} (\\d+)$`, 'm').exec(output)?.[1] ?? 0))
+  const lacksTests = options.needsTests === true && count('tests') === 0
+  const hasPassed = failed.length + unstarted.length + unexpected.length === 0 && !lacksTests
 
   const slowest = results.toSorted((one, other) => other.seconds - one.seconds).slice(0, 10)
   printList('The slowest', slowest.map(lineOf))
@@ -114,9 +125,10 @@ export async function runChecks(checks: readonly Check[], options: ChecksOptions
   printList('FAILED', failed.map(({ check }) => check).map(nameOf))
   const skipped = [...results.flatMap(skippedIn), ...(options.untested ?? [])]
   printList('Skipped', skipped.length > 0 ? skipped : ['nothing'])
+  printList('FAILED, as these should not be skipped', unexpected)
   const time = `${((performance.now() - beganMs) / 1_000).toFixed(0)} s, with ${sum(({ cpuSeconds }) => cpuSeconds).toFixed(0)} s of CPU time`
   console.log(`\ntests: ${count('pass')} passed, ${count('fail') + count('cancelled')} failed, ${count('skipped')} skipped`)
-  console.log(`${hasPassed ? 'All passed' : 'Something failed'} in ${time}`)
+  console.log(`${hasPassed ? 'All passed' : lacksTests ? 'No test was found' : 'Something failed'} in ${time}`)
   return hasPassed
 }
 
@@ -293,6 +305,12 @@ function skippedIn({ check, hasPassed, output }: Result): string[] {
   if (check.skippedOnFailure !== undefined) return hasPassed ? [] : [`${check.name} failed (see above): ${check.skippedOnFailure}`]
   // Node's spec reporter prints "﹣ title (1ms) # reason".
   return [...output.matchAll(/^ *﹣ (.*)$/gm)].map(([, line = '']) => `${check.name}: ${line.replace(/ \([\d.]+ms\) #/, ':')}`)
+}
+
+function writeLogs(folder: string, results: readonly Result[]): void {
+  mkdirSync(folder, { recursive: true })
+  for (const { check, hasPassed, output } of results)
+    if (!hasPassed) writeFileSync(resolve(folder, `${check.name.replace(/[^\w.]+/g, '-')}.log`), output)
 }
 
 function reasonIn(output: string): string[] {
