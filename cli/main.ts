@@ -198,7 +198,14 @@ function report(error: unknown, { isJson }: { isJson: boolean }): void {
   }
   noteLine(`flotilla: ${message}`)
   // Any other error is a bug, and its stack trace is needed for a report.
-  if (!(error instanceof ClusterError) && error instanceof Error) stackFramesOf(error).forEach(noteLine)
+  if (!(error instanceof ClusterError) && error instanceof Error && !isOfNetwork(error)) stackFramesOf(error).forEach(noteLine)
+}
+
+const networkCodes =
+  /^(UND_ERR_(SOCKET|\w+_TIMEOUT|RES_CONTENT_LENGTH_MISMATCH)|ECONN\w+|E(HOST|NET)\w+|ETIMEDOUT|EPIPE|ENOTFOUND|EAI_AGAIN)$/
+
+function isOfNetwork({ code = '', cause }: NodeJS.ErrnoException): boolean {
+  return networkCodes.test(code) || (cause instanceof Error && isOfNetwork(cause))
 }
 
 /** The stack trace without the message, which was already printed and may contain line breaks. */

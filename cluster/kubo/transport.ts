@@ -13,7 +13,7 @@ import type { Dispatcher } from 'undici'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { isFromReverseProxy } from '../../src/kubo/reverse-proxy.ts'
-import { Agent } from '../../src/runtime/http-agent.ts'
+import { Agent, watchedConnector } from '../../src/runtime/http-agent.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { unjoined } from '../../src/runtime/unjoined.ts'
 import { kuboAddress } from '../../src/text/address.ts'
@@ -82,7 +82,7 @@ export class Transport implements AsyncDisposable {
       keepAliveTimeout: 40_000,
       headersTimeout: 0,
       bodyTimeout: 0,
-      connect: { timeout: 5_000, ...(socketPath ? { socketPath } : {}) }
+      connect: watchedConnector({ timeout: 5_000, ...(socketPath ? { socketPath } : {}) })
     })
   }
 

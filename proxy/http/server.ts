@@ -2,7 +2,9 @@
 import { chmod, rm, stat } from 'node:fs/promises'
 import { connect, type Server } from 'node:net'
 import { cannotStart, reasonOf } from '../../src/errors.ts'
+import { closeWhenDead } from '../../src/runtime/dead-connections.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
+import { resetConnection } from './closing.ts'
 
 /** A listening server. Disposing of it refuses new connections and gives requests in progress a grace period. */
 export interface OpenServer extends AsyncDisposable {
@@ -43,7 +45,7 @@ export async function drain(closed: readonly Promise<unknown>[], { closeIdle, de
 const settingsByPort = new Map<number | string, string>()
 
 /**
- * Listens on `multiaddr`, a TCP address or a Unix socket.
+ * Listens on `multiaddr`, a TCP address or a Unix socket. Connections of clients that vanish are reset.
  *
  * @param settingName the configuration key that holds the address, for the error
  * @param all the addresses of that setting
@@ -56,6 +58,7 @@ export async function listen(server: Server, multiaddr: string, settingName: str
   const ipv6Only =
     multiaddr.startsWith('/ip6/') && all.some(other => other.startsWith('/ip4/') && other.split('/')[4] === multiaddr.split('/')[4])
   if ('path' in address) await removeStaleSocket(address.path)
+  else server.on('connection', socket => closeWhenDead(socket, () => resetConnection(socket)))
   await new Promise<void>((resolve, reject) => {
     const refuse = (error: NodeJS.ErrnoException) => {
       const otherSetting = error.code === 'EADDRINUSE' ? settingsByPort.get('path' in address ? address.path : address.port) : undefined

@@ -232,10 +232,16 @@ export class HttpCalls implements AsyncDisposable {
   ): AsyncGenerator<T, void, undefined> {
     let failure: { readonly error: unknown } | undefined
     const body = (async function* () {
+      // The transport throws its own errors into this generator, at the `yield`.
+      let isSending = false
       try {
-        yield* bytes
+        for await (const chunk of bytes) {
+          isSending = true
+          yield chunk
+          isSending = false
+        }
       } catch (error) {
-        failure = { error }
+        if (!isSending) failure = { error }
         throw error
       }
     })()
@@ -409,7 +415,8 @@ function explained(error: unknown, { label: at, transport }: Server, { method = 
   // An abort by the caller is thrown unchanged.
   if (signal?.aborted) throw signal.reason
   if (error instanceof ClusterError) return error
-  const code = codeOf(error)
+  // Errors of an open connection have the same codes as those of a failed connect, but the request may have arrived.
+  const code = /^(read|write)$/.test((error as { syscall?: string }).syscall ?? '') ? undefined : codeOf(error)
   const fault = (fault: Fault, message: string) => new ClusterError(fault, message, { cause: error })
   const neverSent = (message: string) => {
     const error = fault({ code: 'peer_unreachable', peer: null }, message)

@@ -2,7 +2,7 @@
 
 import { Readable } from 'node:stream'
 import { messageOf } from '../errors.ts'
-import { Agent } from '../runtime/http-agent.ts'
+import { Agent, watchedConnector } from '../runtime/http-agent.ts'
 import { unjoined } from '../runtime/unjoined.ts'
 import {
   type FormRequest,
@@ -25,7 +25,7 @@ export class NodeTransport implements HttpTransport {
     this.#origin = origin
     this.#basePath = basePath
     this.#agent = new Agent({
-      connect: { timeout: connectMs, ...(socketPath !== undefined && { socketPath }) },
+      connect: watchedConnector({ timeout: connectMs, ...(socketPath !== undefined && { socketPath }) }),
       headersTimeout: headersTimeoutMs,
       bodyTimeout: idleTimeoutMs
     })

@@ -10,3 +10,9 @@ declare module 'undici/lib/api/api-request.js' {
   const request: Dispatcher['request']
   export = request
 }
+
+declare module 'undici/lib/core/connect.js' {
+  import { buildConnector } from 'undici'
+
+  export = buildConnector
+}

@@ -5,6 +5,7 @@
  */
 import { Agent } from 'node:http'
 import { Socket, type SocketConstructorOpts } from 'node:net'
+import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
 
 export type KuboTarget = { readonly host: string; readonly port: number } | { readonly path: string }
 
@@ -19,7 +20,7 @@ export class KuboSocket extends Socket {
   static open(target: KuboTarget, options?: SocketConstructorOpts): KuboSocket {
     const socket = new KuboSocket(options)
     socket.setNoDelay(true)
-    socket.connect(target)
+    closeWhenDead(socket.connect(target))
     return socket
   }
 

@@ -6,6 +6,7 @@ import type { OnReadOpts, Socket } from 'node:net'
 import { type Readable, Transform, type TransformCallback } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
 import { Listeners } from '../../../src/runtime/listeners.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
 import { brokenChunk } from './body.ts'
@@ -110,7 +111,9 @@ export class Upstream implements Disposable {
   connect(onread?: OnReadOpts): Socket {
     if (this.#tlsName === null) return KuboSocket.open(this.#target, { allowHalfOpen: true, onread })
     // Kubo has no TLS, so this is a server in front of it. That server decides how early refusals arrive, and a plain TLS socket is enough.
-    return connectTls({ ...this.#target, servername: this.#tlsName, allowHalfOpen: true, ALPNProtocols: ['http/1.1'] } as never)
+    const socket = connectTls({ ...this.#target, servername: this.#tlsName, allowHalfOpen: true, ALPNProtocols: ['http/1.1'] } as never)
+    closeWhenDead(socket)
+    return socket
   }
 
   /**
@@ -229,6 +232,7 @@ export class Upstream implements Disposable {
         setHost: false,
         ...(signal && { signal })
       })
+      if (this.#tlsName !== null) request.once('socket', socket => closeWhenDead(socket))
       using _subscription = isProbe ? undefined : this.onOutage(outage => request.destroy(outage))
       try {
         return await new Promise((resolve, reject) => {

@@ -388,6 +388,18 @@ async function open(
   }
 }
 
+test('an upload whose connection breaks fails with a fault, and one whose source fails with that error', async () => {
+  await using server = await serve(request => void request.once('data', () => request.socket.resetAndDestroy()))
+  await using client = new FlotillaClient({ address: server.url })
+  const type = 'multipart/form-data; boundary=b'
+  const endless = async function* () {
+    for (;;) yield Buffer.alloc(1 << 20)
+  }
+  await assert.rejects(collect(client.add(endless(), { type })), error => isFault(error, 'outcome_unknown'))
+  const unreadable = { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(new Error('unreadable')) }) }
+  await assert.rejects(collect(client.add(unreadable, { type })), /unreadable/)
+})
+
 async function serve(listener: RequestListener): Promise<AsyncDisposable & { url: string }> {
   const server = createServer(listener)
   server.listen(0, '127.0.0.1')
