@@ -17,7 +17,7 @@ export interface UploadPermitsParts extends Pick<AdmissionParts, 'beginUnpinnedU
   readonly admission: Pick<Admission, 'requireSwarm'>
   readonly swarm: Pick<SwarmGuard, 'refusal'>
   readonly space: Pick<FreeSpace, 'polledRoom' | 'polledRefusal' | 'reserve'>
-  readonly tracker: Pick<KuboTracker, 'checkDisk' | 'isKuboDiskHung'>
+  readonly tracker: Pick<KuboTracker, 'checkDisk' | 'checkForCollection' | 'isKuboDiskHung'>
   readonly otherMembers: () => readonly Candidate[]
   readonly clock: Clock
 }
@@ -104,7 +104,10 @@ export class UploadPermits {
     const ticker = clock.every(stall.tickMs, () => {
       const nowMs = clock.monotonicMs()
       if (tracker.isKuboDiskHung) hung.abort(diskHangs())
-      else if (nowMs - progressMs >= stall.ms) tracker.checkDisk(Math.max(progressMs, nowMs - stall.againMs))
+      else if (nowMs - progressMs >= stall.ms) {
+        tracker.checkDisk(Math.max(progressMs, nowMs - stall.againMs))
+        tracker.checkForCollection()
+      }
     })
     held.use(ticker)
     const count = (bytes: number): ClusterError | undefined => {

@@ -29,6 +29,9 @@ const loggedCommand = z.object({
 
 /** While the lock is free, Kubo answers the probe within milliseconds. */
 const probeMs = 1_000
+/** A busy Kubo is slow at every call. So the probe gets this many times as long again as a heartbeat has taken. */
+const busyFactor = 10
+const graceMsMax = 20_000
 const answerBytesMax = 1 << 16
 const plainListMsMax = 120_000
 const listMs = 10_000
@@ -98,10 +101,16 @@ export class PinLock {
     this.#probes.set(name, probe)
     const outcome = await Promise.race([probe, sleep<Outcome>(probeMs, 'waits', { ref: false })])
     if (outcome !== 'waits') return outcome
-    return this.#heartbeat().then(
-      () => (this.#probes.get(name) === probe ? 'waits' : 'passed'),
-      () => 'passed'
+    const askedMs = performance.now()
+    if (
+      !(await this.#heartbeat().then(
+        () => true,
+        () => false
+      ))
     )
+      return 'passed'
+    const graceMs = Math.min(graceMsMax, busyFactor * (performance.now() - askedMs))
+    return Promise.race([probe, sleep<Outcome>(graceMs, 'waits', { ref: false })])
   }
 }
 

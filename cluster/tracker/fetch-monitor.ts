@@ -136,6 +136,14 @@ export class FetchMonitor {
     }
   }
 
+  /** Probes Kubo's lock for a call that is no pin, and has stalled. */
+  checkForCollection(): void {
+    const { clock } = this.#parts
+    if (clock.monotonicMs() - this.#probedMs < pauseMs) return
+    this.#ticker ??= clock.every(tickMs, () => this.#tick())
+    void this.#probeForCollection()
+  }
+
   /** Aborts all fetches. They continue later with the blocks that they have. @returns how many there were */
   preemptAll(): number {
     for (const attempt of this.#attempts) attempt.abort(new Preempted())
@@ -153,10 +161,9 @@ export class FetchMonitor {
 
   /** A blocked Kubo is probed also after its pins have gone to other peers, because it gets no new ones until a probe succeeds. */
   #stopTickerIfIdle(): void {
-    if (this.#attempts.size > 0 || this.isKuboBlocked) return
+    if (this.#attempts.size > 0 || this.#blockedProbes > 0) return
     this.#ticker?.[Symbol.dispose]()
     this.#ticker = null
-    this.#blockedProbes = 0
   }
 
   #tick(): void {

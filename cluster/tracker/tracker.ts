@@ -386,6 +386,11 @@ export class KuboTracker implements Tracker {
     this.#presence.suspect()
   }
 
+  /** See {@link FetchMonitor.checkForCollection}. */
+  checkForCollection(): void {
+    this.#monitor.checkForCollection()
+  }
+
   /** See {@link HungDiskDetector.suspect}. */
   checkDisk(stalledSinceMs: number): void {
     this.#disk.suspect(stalledSinceMs)

@@ -1,5 +1,6 @@
 /** A Kubo that waits for a garbage collection, refuses to check for missing blocks, or cannot count them: none of this is damage, and no pin fails for it. */
 import assert from 'node:assert/strict'
+import { request } from 'node:http'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseCid } from '../../src/text/codec.ts'
@@ -58,6 +59,25 @@ describe('with short timeouts', () => {
       assert.deepEqual([(await copyOf(daemon, cid))?.status, (await copyOf(daemon, cid))?.error], ['pinned', ''], cid)
     }
     assert.doesNotMatch(daemon.log, /damaged|does not say whether/)
+  })
+
+  test('a collection is reported also if only an upload waits for it', async () => {
+    await using client = daemon.client()
+    const isReported = async () => JSON.stringify(await client.overview()).includes('waits for a garbage collection')
+    const open = request(`${kubo.url}/api/v0/add`, { method: 'POST', headers: { 'content-type': 'multipart/form-data; boundary=edge' } })
+    open.on('error', () => {}).write('--edge\r\nContent-Disposition: form-data; name="file"; filename="file"\r\n\r\nslow')
+    await until('Kubo has the open upload', async () => (await kubo.running()).includes('add'))
+    const collects = kubo.call('repo/gc')
+    await using probe = kuboClient(kubo.address, { timeoutMs: 60_000 })
+    await until('the collection waits', () => probe.isHoldingPins())
+    const body = new FormData()
+    body.append('file', new Blob(['behind the collection']))
+    const upload = fetch(`http://127.0.0.1:${daemon.port}/api/v0/add`, { method: 'POST', body })
+    await until('it is reported', isReported, 60_000)
+    open.destroy()
+    await collects
+    assert.match(await (await upload).text(), /"Hash"/)
+    await until('the report ends', async () => !(await isReported()), 60_000)
   })
 
   test('time in which Kubo waits for a garbage collection, or collects, counts for no pin and no unpin', async () => {
