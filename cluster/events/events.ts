@@ -3,22 +3,19 @@
  * that gets a request merges those of all members.
  */
 import type { EventsOptions } from '../../src/api/core.ts'
-import { invalid } from '../../src/errors.ts'
-import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
-import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
+import { sleepUnlessWoken } from '../../src/runtime/clock.ts'
+import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import { parseTime } from '../../src/text/time.ts'
+import { Wakeup } from '../../src/runtime/worker.ts'
 import type { Author, ClusterEvent, EventKind, PeerId, ProblemMark } from '../../src/types.ts'
-import type { Rpc } from '../net/rpc.ts'
 import type { EventFile } from './event-file.ts'
-import { answerMs, type EventsQuery, listEvents, type OwnEvent, waitMs } from './event-messages.ts'
+import { type EventsQuery, listEvents, type OwnEvent, waitMs } from './event-messages.ts'
+import { EventStreams } from './event-streams.ts'
+import { type Cursor, PeerReader, type PeerReaderParts, pageMax, parseCursor } from './peer-reader.ts'
 
-export interface EventsParts {
-  readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
-  readonly members: () => readonly { readonly id: PeerId; readonly name: string }[]
+export interface EventsParts extends PeerReaderParts {
   /** Without it, events are lost on restart. */
   readonly file: Pick<EventFile, 'add' | 'read'>
-  readonly clock: Clock
   readonly log: Log
 }
 
@@ -35,17 +32,14 @@ interface EmitOptions {
 
 /** Events of this peer in memory. */
 const retainedMax = 5_000
-/** Events per peer in a response, unless the caller sets a limit. */
-const pageMax = 1_000
 const textMax = 2_000
 /** Events of one topic per `windowMs`; the rest are only counted. A failing Kubo would otherwise cause an event for each pin. */
 const perTopicMax = 20
 const windowMs = 60_000
-/** Time between two checks for new members, and for whether a slow reader has caught up. */
-const pollMs = 1_000
 
 export class Events {
   readonly #parts: EventsParts
+  readonly #streams: EventStreams
   readonly #windows = new Map<string, { readonly sinceMs: number; count: number }>()
   /** Oldest first. Events from before the restart are loaded on the first request. */
   #events: OwnEvent[] = []
@@ -55,6 +49,7 @@ export class Events {
 
   constructor(parts: EventsParts) {
     this.#parts = parts
+    this.#streams = new EventStreams(parts)
   }
 
   /** Answers calls from other members. */
@@ -80,49 +75,37 @@ export class Events {
   /**
    * The events of all reachable members, oldest first. With `follow`, it then streams new events.
    *
-   * @throws ClusterError `invalid` if `before` is neither the id of an event nor a time
+   * @throws ClusterError `invalid` if `before` is neither the id of an event nor a time; `overloaded` if too many streams follow
    */
-  async *all({ follow = false, limit, before, accepts, signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
-    const { members, clock } = this.#parts
+  async *all({ follow = false, limit, before, accepts, scope, signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
     const cursor = before === undefined ? undefined : parseCursor(before)
+    const wakeup = new Wakeup()
+    using _stream = follow ? this.#streams.open(wakeup, scope?.prefix ?? '') : undefined
     const readers = new Map<PeerId, PeerReader>()
     const readerOf = (peer: PeerId) => {
       const reader = readers.get(peer) ?? new PeerReader(peer, this.#parts)
       readers.set(peer, reader)
       return reader
     }
-    const pages = await Promise.all(
-      members().map(({ id }) => readerOf(id).newest({ limit: limit ?? pageMax, below: cursor && belowOf(cursor, id) }, { accepts, signal }))
-    )
-    const merged = pages.flat().toSorted(byCursor)
-    yield* limit === undefined ? merged : merged.slice(Math.max(0, merged.length - limit))
+    // Without a variable, which would keep the history in memory for as long as the stream lasts.
+    yield* await this.#history(readerOf, { limit, cursor, accepts, signal })
     if (!follow) return
-    using limits = new AbortScope([signal])
-    const pending: ClusterEvent[] = []
-    let woken = Promise.withResolvers<void>()
-    const tail = async (peer: PeerId) => {
-      while (!limits.signal.aborted) {
-        pending.push(...(await readerOf(peer).poll(limits)).filter(event => accepts?.(event) ?? true))
-        woken.resolve()
-        // Backpressure from a slow reader.
-        while (pending.length >= pageMax) await clock.sleep(pollMs, limits)
-      }
+    for (;;) {
+      const woken = wakeup.reset()
+      const unread = Array.from(this.#streams.recent, ([peer, events]) => readerOf(peer).unread(events)).flat()
+      yield* unread.filter(event => accepts?.(event) ?? true).toSorted(byCursor)
+      await unlessAborted(woken, signal)
     }
-    const startTail = (peer: PeerId) => tail(peer).catch(() => {}) // rejects only when the stream ends
-    const tails = new Map<PeerId, Promise<void>>()
-    using _polls = clock.every(pollMs, () => woken.resolve())
-    try {
-      for (;;) {
-        for (const { id } of members()) if (!tails.has(id)) tails.set(id, startTail(id))
-        yield* pending.splice(0).toSorted(byCursor)
-        await woken.promise
-        woken = Promise.withResolvers()
-        signal?.throwIfAborted()
-      }
-    } finally {
-      limits.abort(new Error('the event stream has ended'))
-      await Promise.all(tails.values())
-    }
+  }
+
+  async #history(
+    readerOf: (peer: PeerId) => PeerReader,
+    { limit, cursor, ...options }: Pick<EventsOptions, 'limit' | 'accepts' | 'signal'> & { readonly cursor: Cursor | undefined }
+  ): Promise<readonly ClusterEvent[]> {
+    const pageOf = (peer: PeerId) => readerOf(peer).newest({ limit: limit ?? pageMax, below: cursor && belowOf(cursor, peer) }, options)
+    const pages = await Promise.all(this.#parts.members().map(({ id }) => pageOf(id)))
+    const merged = pages.flat().toSorted(byCursor)
+    return limit === undefined ? merged : merged.slice(Math.max(0, merged.length - limit))
   }
 
   #append(event: Omit<OwnEvent, 'timestamp' | 'number'>): void {
@@ -149,70 +132,6 @@ export class Events {
     const byNumber = new Map([...stored, ...this.#events].map(event => [event.number, event]))
     this.#events = [...byNumber.values()].sort((a, b) => a.number - b.number).slice(-retainedMax)
   }
-}
-
-/** Reads the events of one member. */
-class PeerReader {
-  readonly #peer: PeerId
-  readonly #parts: EventsParts
-  /** The number of the first event that has not been read. */
-  #next = 0
-
-  constructor(peer: PeerId, parts: EventsParts) {
-    this.#peer = peer
-    this.#parts = parts
-  }
-
-  /** Empty if the peer is unreachable. */
-  async newest(query: EventsQuery, { accepts, signal }: Pick<EventsOptions, 'accepts' | 'signal'>): Promise<readonly ClusterEvent[]> {
-    try {
-      if (accepts === undefined) return await this.#read(query, { signal })
-      const found: ClusterEvent[] = []
-      for (let { below } = query; found.length < query.limit; ) {
-        const page = await this.#read({ limit: pageMax, below }, { signal })
-        found.unshift(...page.filter(accepts))
-        if (page.length < pageMax) break
-        below = parseCursor(page[0]?.id ?? '').number
-      }
-      return found.slice(-query.limit)
-    } catch {
-      signal?.throwIfAborted()
-      return []
-    }
-  }
-
-  /** Long-polls for the events since the last call. Empty after a few seconds without any. */
-  async poll({ signal }: Abortable): Promise<readonly ClusterEvent[]> {
-    try {
-      return await this.#read({ from: this.#next, limit: pageMax, isWaiting: true }, { signal })
-    } catch {
-      signal?.throwIfAborted()
-      await this.#parts.clock.sleep(answerMs, { signal })
-      return []
-    }
-  }
-
-  async #read(query: EventsQuery, { signal }: Abortable): Promise<readonly ClusterEvent[]> {
-    const peer = this.#peer
-    const events = await listEvents.call(this.#parts.rpc, peer, query, { signal })
-    const peerName = this.#parts.members().find(({ id }) => id === peer)?.name ?? ''
-    this.#next = Math.max(this.#next, (events.at(-1)?.number ?? -1) + 1)
-    return events.map(({ number, ...event }) => ({ id: `${number}-${peer}`, ...event, peer, peerName }))
-  }
-}
-
-/** A position in the total order of events: by number, then by peer. */
-interface Cursor {
-  readonly number: number
-  readonly peer: string
-}
-
-function parseCursor(text: string): Cursor {
-  const [, number, peer = ''] = /^(\d{1,15})-(\w+)$/.exec(text) ?? []
-  if (number !== undefined) return { number: Number(number), peer }
-  const time = parseTime(text)
-  if (time == null) throw invalid(`"${text}" is neither the id of an event nor a time like 2026-05-11T10:17:41Z`)
-  return { number: Math.max(0, Math.ceil(time)), peer: '' }
 }
 
 /** Events of `peer` below this number come before `cursor`. */

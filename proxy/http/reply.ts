@@ -1,5 +1,6 @@
 /** The responses of a port: a JSON document, a stream of lines, or an error. */
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { FastifyReply } from 'fastify'
 import {
   errorToJson,
@@ -94,6 +95,14 @@ export function sendError(reply: FastifyReply, error: unknown, form: ErrorForm =
   refuse(reply, form, 500, `internal error: the log of this peer has more under request ${reply.request.raw.id}`)
 }
 
+/**
+ * As {@link sendLines}, for a stream whose first item may take hours. The head is sent at once, so only an error that needs no waiting gets a
+ * status.
+ */
+export function sendFollowed<T>(reply: FastifyReply, items: AsyncIterable<T>, toJson: (item: T) => Json): Promise<void> {
+  return sendLineTexts(reply, items, item => JSON.stringify(toJson(item)), { sendsHeadAtOnce: true })
+}
+
 /** As {@link sendTexts}, with each item as a JSON document. */
 export function sendLines<T>(reply: FastifyReply, items: AsyncIterable<T>, toJson: (item: T) => Json): Promise<void> {
   return sendTexts(reply, items, item => JSON.stringify(toJson(item)))
@@ -127,10 +136,16 @@ async function* listOf<T>(items: AsyncIterable<T>, toText: (item: T) => string):
   yield `${part}]`
 }
 
-async function sendLineTexts<T>(reply: FastifyReply, items: AsyncIterable<T>, toText: (item: T) => string): Promise<void> {
+async function sendLineTexts<T>(
+  reply: FastifyReply,
+  items: AsyncIterable<T>,
+  toText: (item: T) => string,
+  { sendsHeadAtOnce = false } = {}
+): Promise<void> {
   const iterator = items[Symbol.asyncIterator]()
-  const first = await iterator.next()
-  if (first.done) {
+  const first = iterator.next()
+  const early = await (sendsHeadAtOnce ? Promise.race([first, nextTurn()]) : first)
+  if (early?.done) {
     sendEmpty(reply)
     return
   }
@@ -148,10 +163,11 @@ async function sendLineTexts<T>(reply: FastifyReply, items: AsyncIterable<T>, to
     await iterator.return?.()
     return
   }
+  if (early === undefined) response.flushHeaders()
   const lines = new LineBatcher(response)
   let trailers: Readonly<Record<string, string>> = { [streamErrorTrailer]: '' }
   try {
-    for (let item: IteratorResult<T, unknown> = first; !item.done; item = await iterator.next()) {
+    for (let item: IteratorResult<T, unknown> = early ?? (await first); !item.done; item = await iterator.next()) {
       const isFull = lines.write(`${toText(item.value)}\n`)
       if (isFull) await lines.flush()
       if (response.destroyed) {

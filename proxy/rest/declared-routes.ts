@@ -5,7 +5,7 @@ import { type CallAccess, methodAndPathOf, type Regular } from '../../src/api/de
 import type { Json } from '../../src/api/json/fields.ts'
 import { type BinaryBody, consistency, type JsonBody, type Param, type QueryParam } from '../../src/api/params.ts'
 import { invalid } from '../../src/errors.ts'
-import { sendLines } from '../http/reply.ts'
+import { asksForList, sendFollowed, sendLines } from '../http/reply.ts'
 import { declaredOption } from '../options/kinds.ts'
 import { lazy } from '../options/lazy-schema.ts'
 import { boundedBody, readJsonBody } from './json-body.ts'
@@ -40,7 +40,8 @@ function routeOf(name: string, declared: CallAccess & Regular): RestRoute {
       if (isUncached) reply.header('cache-control', 'no-store')
       // The compiler has checked the arguments and the result of the declaration against the method.
       const result = Reflect.get(call.api, name).apply(call.api, argumentsOf(declared, call, content))
-      const value = await (yields ? sendLines(reply, result, item => yields.write(item) as Json) : result)
+      const isFollowed = call.options.follow === true && reply.request.method !== 'HEAD' && !asksForList(reply)
+      const value = await (yields ? (isFollowed ? sendFollowed : sendLines)(reply, result, item => yields.write(item) as Json) : result)
       return returns?.write(value)
     }
   }

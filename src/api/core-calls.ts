@@ -226,7 +226,7 @@ export const coreCalls: Declarations<CoreApi> = {
       follow: param.flag('follow', doc('`true`: new events follow'))
     },
     yields: eventJson,
-    client: { isRecent: false }
+    client: { isRecent: false, mayPause: true }
   },
 
   // ---- members ----

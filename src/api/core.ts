@@ -402,7 +402,7 @@ export interface StatusesOptions extends ReadOptions {
   readonly local?: boolean | undefined
 }
 
-export interface EventsOptions extends Abortable {
+export interface EventsOptions extends Abortable, Scoped {
   readonly follow?: boolean | undefined
   /** The newest ones only. Default: about a thousand of each peer. */
   readonly limit?: number | undefined

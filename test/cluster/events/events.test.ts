@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict'
+import { setMaxListeners } from 'node:events'
 import { appendFile, mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { EventFile } from '../../../cluster/events/event-file.ts'
+import { listEvents } from '../../../cluster/events/event-messages.ts'
+import { EventStreams, streamsMax } from '../../../cluster/events/event-streams.ts'
 import { Events } from '../../../cluster/events/events.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import { openLog } from '../../../src/runtime/log.ts'
+import { Wakeup } from '../../../src/runtime/worker.ts'
 import type { ClusterEvent, PeerId } from '../../../src/types.ts'
 import { MemoryNetwork } from '../../support/memory-rpc.ts'
 import { collect } from '../../support/stream.ts'
@@ -149,4 +153,31 @@ test('a limit counts only the selected events, also behind pages of others', asy
     events.map(({ text }) => text),
     ['2', '1499', '1500']
   )
+})
+
+test('many streams share one poll of each member, which ends with the last of them', async t => {
+  const [a, b] = peersOf(new MemoryNetwork()).values()
+  assert.ok(a && b)
+  const { mock: calls } = t.mock.method(listEvents, 'call')
+  const polls = () => calls.calls.filter(({ arguments: [, , query] }) => query.isWaiting)
+  const end = new AbortController()
+  setMaxListeners(0, end.signal)
+  const streams = Array.from({ length: 50 }, () => a.all({ follow: true, signal: end.signal })[Symbol.asyncIterator]())
+  const firsts = Promise.all(streams.map(stream => stream.next()))
+  await until('all have read the history', () => calls.callCount() >= 51 * ids.length)
+  assert.equal(polls().length, ids.length)
+  b.emit('topic', 'new')
+  assert.deepEqual(new Set((await firsts).map(({ value }) => value.text)), new Set(['new']))
+  for (const stream of streams) await stream.return?.()
+  assert.ok(polls().every(({ arguments: [, , , options] }) => options?.signal?.aborted))
+})
+
+test('customers together cannot use up the streams of operators', () => {
+  const streams = new EventStreams({ rpc: new MemoryNetwork().open('a' as PeerId), members: () => [], clock: systemClock })
+  using opened = new DisposableStack()
+  const open = (prefix: string) => opened.use(streams.open(new Wakeup(), prefix))
+  for (let number = 0; number < streamsMax.customers; number++) open(`customer ${number}/`)
+  assert.throws(() => open('late/'), { code: 'overloaded' })
+  for (let number = 0; number < streamsMax.operators; number++) open('')
+  assert.throws(() => open(''), { code: 'overloaded' })
 })
