@@ -39,6 +39,7 @@ import { outageWorker } from './failover/outages.ts'
 import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
 import { Connection, type ConnectionParts, type Decision, type Exchange, type FinalDecision } from './http/connection.ts'
+import { DownloadSlots, downloadCommands } from './http/download-slots.ts'
 import { hasBody, headerOf, headerPairs, type RequestHead } from './http/head.ts'
 import { readQuery, requestPathOf, splitTarget } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
@@ -142,6 +143,7 @@ class IpfsProxy implements OpenServer {
   readonly #profile: KuboProfile
   readonly #failover: MemberRelay
   readonly #reads: ReadRouter
+  readonly #downloads = new DownloadSlots()
   readonly #subscriptions = new DisposableStack()
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
@@ -383,7 +385,7 @@ class IpfsProxy implements OpenServer {
     const withoutKubo = this.#withoutKubo(head, client)
     if (withoutKubo) return withoutKubo
     const decision = this.#unreplicatedCommand(path) ?? this.#passOrRelay(head, client)
-    return decision.kind === 'pass' && storesUnpinned(head, path) ? { ...decision, held: this.#uploads.beginUnpinned() } : decision
+    return decision.kind === 'pass' && storesUnpinned(head, path) ? { ...decision, permit: this.#uploads.beginUnpinned() } : decision
   }
 
   #passOrRelay(sent: RequestHead, client: Client): Decision {
@@ -394,7 +396,10 @@ class IpfsProxy implements OpenServer {
     if (read === undefined) return runner.pass(head, ports)
     const reader = { runner, ports, address, hasToken: caller !== undefined, isMember: relay !== undefined }
     const decide = async (signal: AbortSignal): Promise<FinalDecision> => {
-      const decision = await this.#reads.decide(head, read, { ...reader, signal })
+      let decision = await this.#reads.decide(head, read, { ...reader, signal })
+      // A read with a permit may wait for the network, and would keep a slot without using Kubo.
+      if (decision.kind === 'pass' && decision.permit === undefined && downloadCommands.includes(read.command))
+        decision = { ...decision, permit: await this.#downloads.take(caller?.prefix || address, signal) }
       // An outage may have begun meanwhile.
       const withoutKubo = decision.kind === 'pass' ? this.#withoutKubo(head, client) : undefined
       if (decision.kind === 'pass' && withoutKubo) decision.permit?.[Symbol.dispose]()

@@ -9,6 +9,7 @@ import { decodeDelta, deltaType } from '../../src/sites/delta.ts'
 import type { RequestCallers } from '../http/callers.ts'
 import { addPath, withRawBodies } from '../http/paths.ts'
 import { asksForList, sendJson, sendLines } from '../http/reply.ts'
+import { afterBody, bodyOf } from '../http/reverse-proxy.ts'
 import { Upstream } from '../kubo/http/upstream.ts'
 import { type AddOptions, readAddOptions } from './add-options.ts'
 import { BaseVersion } from './base-version.ts'
@@ -25,8 +26,8 @@ export interface KuboSettings {
   readonly pinTimeoutMs: number
 }
 
-/** Some 20 MB. */
-const heldLinesMax = 100_000
+/** Of a line, besides its name. */
+const lineBytes = 128
 
 export function addUploads(
   app: FastifyInstance,
@@ -99,19 +100,19 @@ async function answer(reply: FastifyReply, lines: AsyncIterable<Added>, { isStre
   // A list is sent at the end, so every failure can still get its own status.
   if (isStream && !asksForList(reply)) {
     reply.raw.setHeader('X-Chunked-Output', '1')
-    const { raw: request } = reply.request
-    return sendLines(reply, request.httpVersion === '1.0' ? afterBody(lines, request) : lines, addedToJson)
+    return sendLines(reply, linesFor(reply.request.raw, lines), addedToJson)
   }
   const all: Json[] = []
   for await (const line of lines) all.push(addedToJson(line))
   sendJson(reply, 200, all)
 }
 
-/** By default nginx speaks HTTP/1.0, and stops sending the body once the response has begun. The upload would then hang. */
-async function* afterBody(lines: AsyncIterable<Added>, request: Pick<IncomingMessage, 'complete'>): AsyncIterable<Added> {
-  const held: Added[] = []
-  for await (const line of lines) if (held.push(line) >= heldLinesMax || request.complete) yield* held.splice(0)
-  yield* held
+function linesFor(request: IncomingMessage, lines: AsyncIterable<Added>): AsyncIterable<Added> {
+  return afterBody(lines, {
+    ...bodyOf(request),
+    isProgress: ({ cid }) => cid === null,
+    bytesOf: ({ name }) => name.length + lineBytes
+  })
 }
 
 function addedToJson({ name, cid, bytes, size, allocations }: Added): Json {

@@ -4,6 +4,7 @@
  * the body is buffered, up to a limit.
  */
 import type { ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { invalid } from '../../src/errors.ts'
 
 export interface ReadAheadLimits {
@@ -18,6 +19,8 @@ export const readAheadLimits: ReadAheadLimits = { bytesMax: 64 << 20, totalBytes
 
 /** A response has an event for the end of backpressure, but none for its beginning. */
 const pollMs = 50
+/** A body that arrives more slowly is read as fast as it comes, so it need not be buffered in advance. */
+const fast = { bytes: 16 << 10, perMs: 1_000 } as const
 /** Memory of a `Buffer` besides its bytes. It bounds a body that comes in tiny chunks. */
 const chunkOverheadBytes = 200
 
@@ -35,6 +38,9 @@ export class ReadAhead implements AsyncIterable<Uint8Array>, Disposable {
   /** Set once no more chunks are buffered. */
   #end: { readonly error?: unknown } | undefined
   #isDisposed = false
+  #isFilling = false
+  /** Never rejects, and ends with the request, or with the first chunk after disposal. */
+  #reading: Promise<void> | undefined
   /** Wakes the side that waits: the consumer while there are no chunks, the reading loop while there are some. */
   #wake = () => {}
 
@@ -44,9 +50,19 @@ export class ReadAhead implements AsyncIterable<Uint8Array>, Disposable {
     this.#limits = limits
   }
 
+  /** Buffers the body until it ends, slows down or fills the buffer. Call it first behind a proxy that stops sending once the response has begun. */
+  async fill(): Promise<void> {
+    this.#isFilling = true
+    this.#reading ??= this.#read()
+    for (let wanted = 0; this.#end === undefined && this.#bytes >= wanted; ) {
+      wanted = this.#bytes + fast.bytes
+      await Promise.race([this.#reading, sleep(fast.perMs, undefined, { ref: false })])
+    }
+    this.#isFilling = false
+  }
+
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void, undefined> {
-    // It never rejects, and ends with the request, or with the first chunk after disposal.
-    void this.#read()
+    this.#reading ??= this.#read()
     try {
       for (;;) {
         const chunk = this.#chunks.shift()
@@ -89,7 +105,7 @@ export class ReadAhead implements AsyncIterable<Uint8Array>, Disposable {
   async #untilNextIsNeeded(): Promise<void> {
     const { bytesMax, totalBytesMax, stallMs } = this.#limits
     for (let sinceMs = performance.now(); this.#end === undefined && this.#chunks.length > 0; ) {
-      if (!this.#response.writableNeedDrain) sinceMs = performance.now()
+      if (!this.#response.writableNeedDrain && !this.#isFilling) sinceMs = performance.now()
       else if (this.#bytes < bytesMax && totalBytes < totalBytesMax) return
       else if (performance.now() - sinceMs >= stallMs) {
         const limit = `a peer buffers at most ${bytesMax >> 20} MiB of a call, and ${totalBytesMax >> 20} MiB of all calls`

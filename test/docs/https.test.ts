@@ -46,6 +46,15 @@ test('a large import gets through', { skip }, async () => {
   assert.deepEqual([steps.at(-1)?.added, (await cluster.pinset()).size], [3_000, 3_000])
 })
 
+test('a long list of changes gets through', { skip }, async () => {
+  await using server = await openTestServer(await testCluster())
+  const port = Number(new URL(server.url).port)
+  await using proxy = await Nginx.start(nginx, [port], await settingsOfPage())
+  await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
+  const changes = Array.from({ length: 8_000 }, (_, seed) => ({ cid: testCid(seed), options: { name: 'x'.repeat(1_000) } }))
+  assert.equal((await collect(client.changePins(streamOf(changes)))).length, 8_000)
+})
+
 test('any program can see that a list is incomplete', { skip: skip || (!hasTrailers() && 'this nginx drops trailers') }, async () => {
   const cluster = await testCluster()
   await cluster.pin(testCid(1))

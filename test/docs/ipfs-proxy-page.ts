@@ -97,6 +97,10 @@ export function ipfsProxyPage(): string {
       '  and `get --compress` break off instead.',
       '- The headers are those of the holder’s Kubo, except those for CORS.'
     ].join('\n'),
+    [
+      'At most 16 downloads of a Kubo’s copies (`cat`, `get`, `dag/export`) start at once, so that a burst leaves it time for uploads.',
+      'The next starts when one ends, has to wait for its client, or has run for 2 s. Client addresses and customers take turns.'
+    ].join('\n'),
     '### Reads on a full Kubo',
     [
       'No read fills the disk. Once only [the reserve](peers.md#disk-space) is left of it, reads that Kubo would have to fetch for are stopped, and their connections break.',

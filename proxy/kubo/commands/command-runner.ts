@@ -7,6 +7,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { Author, PinOptions } from '../../../src/types.ts'
+import { reverseProxyOf } from '../../http/reverse-proxy.ts'
 import { UploadMeter } from '../../http/upload-meter.ts'
 import { Gate } from '../access/gate.ts'
 import { HeadTranslator } from '../access/head-translator.ts'
@@ -27,6 +28,7 @@ import { clusterOptionsIn } from './cluster-options.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
+import { sendHeartbeats } from './heartbeats.ts'
 import { KuboHeaders } from './kubo-headers.ts'
 import type { OwnNameMatcher } from './own-names.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
@@ -147,13 +149,17 @@ export class CommandRunner {
       isStream: command.isStream?.(call) ?? false,
       headers: [...kuboHeaders, ...cors]
     })
+    const proxy = command.waitsForCopies && reverseProxyOf(exchange.head.headers)
     try {
       const args = await allArguments(command.arguments, call.args, exchange)
       if (command.arguments === 'paths' && args.length === 0)
         return sendText(exchange.response, 400, 'argument "ipfs-path" is required\n', cors)
+      using _heartbeats = proxy && sendHeartbeats(answer, { format: call.format, proxy, pinTimeoutMs: this.#settings.pinTimeoutMs })
       await command.run({ ...context, args, answer })
     } catch (error) {
-      answer.fail(error)
+      // A reverse proxy may drop the trailer, and the call would look successful.
+      if (proxy) answer.breakOff(error)
+      else answer.fail(error)
     }
   }
 

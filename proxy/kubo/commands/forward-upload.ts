@@ -10,6 +10,7 @@ import { type ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { AbortScope, aborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import { FirstPart } from '../../http/first-part.ts'
+import { afterBody, reverseProxyOf } from '../../http/reverse-proxy.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
 import type { ArchiveForm } from '../archives/archive-form.ts'
 import { canFinish, findMissingBlock, restorePins } from '../archives/missing-block.ts'
@@ -21,6 +22,7 @@ import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
+import { sendHeartbeats } from './heartbeats.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
 import { type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
@@ -48,9 +50,6 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry' | '
   /** Called if Kubo is lost. @returns whether another member takes the call, so that no response must be written */
   readonly handOver: (outage: ClusterError) => boolean
 }
-
-/** Below the five minutes for which the `fetch` of Node.js waits. */
-const heartbeatMsMax = 240_000
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
   const uploadBegan = Date.now()
@@ -208,9 +207,12 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   if (head.status !== 200) return sendRefusal(parts, answer, head, headers)
   const output = new CommandAnswer(exchange.response, { format, isStream: false, headers: ownHeaders(headers) })
   // The head leaves with the first line or heartbeat, so that a failure before it gets a status.
-  using _heartbeats = sendHeartbeats(output, parts, sent)
+  const proxy = reverseProxyOf(exchange.head.headers)
+  const hasBodyEnded = (): boolean => sent.isWhole
+  using _heartbeats = sendHeartbeats(output, { format, proxy, pinTimeoutMs: parts.pinTimeoutMs, hasBodyEnded })
+  const lines = afterBody(upload.lines(parts, answer, sent.firstPart), { proxy, hasBodyEnded, isProgress, bytesOf: line => line.length })
   try {
-    for await (const line of upload.lines(parts, answer, sent.firstPart)) await output.write(uploadLine(upload, format, line))
+    for await (const line of lines) await output.write(uploadLine(upload, format, line))
     if (meter?.refusal) throw meter.refusal
     const trailerError = answer.streamError()
     if (trailerError !== undefined) throw kuboError(trailerError)
@@ -224,14 +226,9 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   }
 }
 
-/**
- * Keeps a reverse proxy from closing the connection while copies are made. Parsers of JSON and XML skip a space between values, but in text
- * it would show. nginx stops sending a body once the response has begun, so none is sent before the body's end.
- */
-function sendHeartbeats(output: CommandAnswer, { call, pinTimeoutMs }: ForwardParts, sent: SentBody): Disposable | undefined {
-  if (call.format === 'text') return undefined
-  // By then a copy that gets no block has failed.
-  return setInterval(() => sent.isWhole && void output.write(' '), Math.min(heartbeatMsMax, 2 * pinTimeoutMs))
+function isProgress(line: string): boolean {
+  const { Bytes, Hash } = JSON.parse(line) as { readonly Bytes?: number; readonly Hash?: string }
+  return Bytes !== undefined && Hash === undefined
 }
 
 /** Passes on Kubo's refusal: its status, headers, message and trailers. */

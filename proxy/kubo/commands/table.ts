@@ -34,6 +34,8 @@ export interface AnsweredCommand extends Row {
   readonly arguments: Exclude<Arguments, 'files'>
   /** Whether the answer is a stream of values, which Kubo marks with the header `X-Chunked-Output`. */
   readonly isStream?: (call: Call) => boolean
+  /** The command can be silent for hours, so behind a reverse proxy it sends heartbeats. */
+  readonly waitsForCopies?: true
   readonly run: (context: CommandContext) => Promise<void>
 }
 
@@ -83,6 +85,7 @@ export const table: Readonly<Record<string, Command>> = {
     options: { recursive: ['flag', 'r'], name: ['text', 'n'], progress: ['flag'], ...fastProvide },
     arguments: 'paths',
     isStream: call => call.flag('progress', false),
+    waitsForCopies: true,
     run: pinAdd
   },
   'pin/rm': {
@@ -108,6 +111,7 @@ export const table: Readonly<Record<string, Command>> = {
     does: 'Pins the new root with the options of the old one and on the same peers. Removes the old pin when enough peers have the new one, and returns as `pin/rm` does.',
     options: { unpin: ['flag'], ...fastProvide },
     arguments: 'two paths',
+    waitsForCopies: true,
     run: pinUpdate
   },
   add: {

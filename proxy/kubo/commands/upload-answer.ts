@@ -1,6 +1,6 @@
 /** Kubo's answer to an upload, and the uploads whose client has left before Kubo was done. */
 import type { Socket } from 'node:net'
-import { deadline, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { LineSplitter } from '../http/lines.ts'
 import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
 import type { ResponseWriter } from '../http/response-writer.ts'
@@ -185,7 +185,8 @@ export class AbandonedUploads {
     this.#count++
     this.#tasks.run('let kubo finish an upload', async stop => {
       try {
-        await unlessAborted(answer.ended, deadline(finishTimeoutMs, stop)).catch(() => {})
+        using limit = new AbortScope([stop], { ms: finishTimeoutMs })
+        await unlessAborted(answer.ended, limit.signal).catch(() => {})
       } finally {
         this.#count--
         answer[Symbol.dispose]()

@@ -8,6 +8,7 @@ import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../../src/runtime/rate-limited-line.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { reverseProxyOf } from '../../http/reverse-proxy.ts'
 import { type Gate, isCors } from '../access/gate.ts'
 import type { Ports } from '../access/origins.ts'
 import { sendFailure } from '../commands/command-answer.ts'
@@ -203,6 +204,7 @@ function headersFor(
     Authorization: hasToken ? headerOf(headers, 'authorization') : undefined,
     'Content-Type': headerOf(headers, 'content-type'),
     Expect: expectsContinue ? '100-continue' : undefined,
+    Via: reverseProxyOf(headers) && '1.1 proxy',
     'X-Flotilla-Wait': headerOf(headers, 'x-flotilla-wait') ?? waitFor,
     ...(framing.kind === 'chunked' ? { 'Transfer-Encoding': 'chunked' } : { 'Content-Length': String(framing.bytes) })
   }

@@ -3,11 +3,10 @@
  * requests: the proxy answers only when Kubo has answered everything that was passed on before.
  */
 import type { OnReadOpts, Socket } from 'node:net'
-import type { ReadPermit } from '../../../src/api/read-permits.ts'
 import { closeLingering, resetLater } from '../../http/closing.ts'
 import { Body, type Content } from './body.ts'
 import { endOfHead, type HeadRefusal, headBytesMax, headTooLarge, isRefusal, type RequestHead, readHead } from './head.ts'
-import { PassThrough } from './pass-through.ts'
+import { type PassPermit, PassThrough } from './pass-through.ts'
 import { ResponseWriter } from './response-writer.ts'
 
 export type Decision =
@@ -23,9 +22,7 @@ export interface Pass {
   readonly head: string
   readonly rewrite: ((answerHead: string) => string) | undefined
   /** The connection disposes of it. */
-  readonly permit?: ReadPermit | undefined
-  /** Is disposed of once Kubo has answered, or the next request on the connection brings its own. */
-  readonly held?: Disposable | undefined
+  readonly permit?: PassPermit | undefined
 }
 
 export type Serve = (exchange: Exchange) => Promise<void>
@@ -91,8 +88,6 @@ export class Connection {
   #lastHead: RequestHead | null = null
   /** The request that was passed on last, if it has no body and no other was waiting for Kubo. */
   #retryable: RequestHead | null = null
-  /** See {@link Decision}. */
-  #held: Disposable | undefined
   #body: Body | null = null
   #serving: ActiveExchange | null = null
   /** Runs when all requests that were passed on have their responses. */
@@ -256,8 +251,7 @@ export class Connection {
   }
 
   /** @param bytes the head as the client has sent it */
-  #pass(head: RequestHead, { head: text, rewrite, permit, held }: Pass, bytes?: Buffer): void {
-    if (held) this.#hold(held)
+  #pass(head: RequestHead, { head: text, rewrite, permit }: Pass, bytes?: Buffer): void {
     this.#passThrough ??= new PassThrough({
       client: this.#client,
       connect: this.#parts.connect,
@@ -267,14 +261,8 @@ export class Connection {
       onEnd: error => this.#kuboEnded(error)
     })
     this.#retryable = this.#body === null && this.#passThrough.isIdle ? head : null
-    this.#passThrough.sent({ method: head.method, text, rewrite })
-    if (permit !== undefined) this.#passThrough.hold(permit)
+    this.#passThrough.sent({ method: head.method, text, rewrite }, permit)
     this.#passThrough.write(bytes !== undefined && text === head.text ? bytes : Buffer.from(text, 'latin1'))
-  }
-
-  #hold(held: Disposable | undefined): void {
-    this.#held?.[Symbol.dispose]()
-    this.#held = held
   }
 
   #refuse({ status, body }: HeadRefusal): void {
@@ -292,7 +280,6 @@ export class Connection {
   }
 
   #passThroughIdle(): void {
-    this.#hold(undefined)
     const next = this.#next
     if (next === null || this.#passThrough?.isClosing) return
     this.#next = null
@@ -366,7 +353,6 @@ export class Connection {
     const passThrough = this.#passThrough
     this.#passThrough = null
     passThrough?.close()
-    this.#hold(undefined)
     // The response of the proxy does not need the connection to Kubo. The next request that passes opens a new one.
     if (this.#serving !== null || this.#isLookingUp || this.#isOver) return
     if (passThrough?.isUnanswered && this.#retry(error ?? new Error('it closed the connection'))) return
@@ -413,7 +399,6 @@ export class Connection {
 
   #closed(): void {
     this.#isOver = true
-    this.#hold(undefined)
     this.#left?.abort(canceled)
     this.#passThrough?.close()
     this.#next = null

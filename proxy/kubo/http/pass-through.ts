@@ -3,10 +3,17 @@
  * of responses. All other behaviour of Kubo, such as trailers, early refusals, `100 Continue`, resets and endless streams, reaches the client as it is.
  */
 import type { OnReadOpts, Socket } from 'node:net'
-import type { ReadPermit } from '../../../src/api/read-permits.ts'
 import { ReadBuffers } from './read-buffers.ts'
 import { ResponseParser, type SentRequest } from './response-parser.ts'
 import { SentBuffers } from './sent-buffers.ts'
+
+/** What a request holds until Kubo has answered it, or the connection has ended. */
+export interface PassPermit extends Disposable {
+  /** Breaks the connection. */
+  readonly signal?: AbortSignal
+  /** Called whenever the response has to wait for the client. */
+  readonly onBackpressure?: () => void
+}
 
 interface PassThroughParts {
   readonly client: Socket
@@ -30,7 +37,10 @@ export class PassThrough {
   readonly #responses: ResponseParser
   readonly #onFailed: (request: SentRequest | undefined) => void
   readonly #end: (error: Error | null) => void
-  #permit: ReadPermit | undefined
+  /** By the number of their request on this connection. */
+  readonly #permits = new Map<number, PassPermit>()
+  #sentCount = 0
+  #answeredCount = 0
   #isOver = false
   #isUnanswered = false
   /** Calls of {@link checkForStall} since Kubo last sent a byte. */
@@ -44,7 +54,6 @@ export class PassThrough {
       this.#silentChecks = 0
       this.#responses.read(bytes)
       if (!this.#responses.isIdle) return true
-      this.#releasePermit()
       onIdle()
       return false
     }
@@ -52,7 +61,7 @@ export class PassThrough {
     const upstream = connect(this.#readBuffers.onread)
     this.#upstream = upstream
     this.#toKubo = new SentBuffers(upstream)
-    this.#responses = new ResponseParser({ forward: bytes => this.#forward(bytes), failed: this.#onFailed })
+    this.#responses = new ResponseParser({ forward: bytes => this.#forward(bytes), failed: this.#onFailed, end: () => this.#answered() })
     const end = (error: Error | null) => {
       if (this.#isOver) return
       this.#isOver = true
@@ -98,15 +107,12 @@ export class PassThrough {
     else if (++this.#silentChecks === 2) this.#onFailed(this.#responses.current)
   }
 
-  sent(request: SentRequest): void {
+  sent(request: SentRequest, permit: PassPermit | undefined): void {
     if (this.isIdle && !this.isClosing) this.#isUnanswered = true
     this.#responses.sent(request)
-  }
-
-  /** Keeps the permit of the read that was just sent until Kubo has answered, and breaks the connection if the read must stop. */
-  hold(permit: ReadPermit): void {
-    this.#permit = permit
-    permit.signal.addEventListener('abort', () => this.#end(permit.signal.reason))
+    if (permit !== undefined) this.#permits.set(this.#sentCount, permit)
+    this.#sentCount++
+    permit?.signal?.addEventListener('abort', () => this.#end(permit.signal?.reason))
   }
 
   /** @param bytes must not be read or changed after this call: their memory may be freed */
@@ -128,18 +134,21 @@ export class PassThrough {
 
   close(): void {
     this.#isOver = true
-    this.#releasePermit()
+    for (const permit of this.#permits.values()) permit[Symbol.dispose]()
+    this.#permits.clear()
     this.#upstream.destroy()
   }
 
-  #releasePermit(): void {
-    this.#permit?.[Symbol.dispose]()
-    this.#permit = undefined
+  #answered(): void {
+    this.#permits.get(this.#answeredCount)?.[Symbol.dispose]()
+    this.#permits.delete(this.#answeredCount++)
   }
 
   #forward(bytes: Buffer): void {
     this.#client.write(bytes)
     // The result of `write` is not used: it is also false for large pieces that left at once.
-    if (this.#client.writableLength >= this.#client.writableHighWaterMark) this.#upstream.pause()
+    if (this.#client.writableLength < this.#client.writableHighWaterMark) return
+    this.#upstream.pause()
+    this.#permits.get(this.#answeredCount)?.onBackpressure?.()
   }
 }

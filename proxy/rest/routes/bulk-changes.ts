@@ -6,6 +6,7 @@ import { ClusterError, invalid } from '../../../src/errors.ts'
 import { changesInFile } from '../../../src/pin-files/change-files.ts'
 import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { sendLines } from '../../http/reply.ts'
+import { reverseProxyOf } from '../../http/reverse-proxy.ts'
 import { refuseOwnerOptions } from '../../options/read-options.ts'
 import { ReadAhead } from '../read-ahead.ts'
 import { type RestRoute, route } from '../route.ts'
@@ -27,6 +28,7 @@ const changesRoute = route({
     if (key !== undefined && (typeof key !== 'string' || key === '' || key.length > keyLengthMax))
       throw invalid(`Idempotency-Key invalid: expected a text of at most ${keyLengthMax} characters`)
     using bytes = new ReadAhead(body, reply.raw)
+    if (reverseProxyOf(reply.request.raw.rawHeaders) !== undefined) await bytes.fill()
     await sendLines(reply, outcomesOf(changesInFile(bytes), { api, key, owner, signal }), outcomeJson.write)
   }
 })

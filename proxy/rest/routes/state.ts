@@ -6,6 +6,7 @@ import { importProgressJson } from '../../../src/api/json/import.ts'
 import { exportedPinToJson, pinJson } from '../../../src/api/json/pins.ts'
 import { pinsOfExport } from '../../../src/pin-files/pin-files.ts'
 import { sendLines } from '../../http/reply.ts'
+import { afterBody, bodyOf } from '../../http/reverse-proxy.ts'
 import { exportOptions } from '../../options/filters.ts'
 import { importOptions, importOptionsOf } from '../../options/import-options.ts'
 import { type RestRoute, route } from '../route.ts'
@@ -41,7 +42,9 @@ export const stateRoutes: readonly RestRoute[] = [
       errors: { 409: 'fewer peers than `replication-min` can take the pins' },
       answer: ({ api, options, body, signal }, reply) => {
         const { pins, notes } = pinsOfExport(body)
-        return sendLines(reply, api.importPins(pins, { ...importOptionsOf(options), isTrial, signal }), progress =>
+        const steps = api.importPins(pins, { ...importOptionsOf(options), isTrial, signal })
+        const held = afterBody(steps, { ...bodyOf(reply.request.raw), isProgress: ({ done }) => !done, bytesOf: () => 0 })
+        return sendLines(reply, held, progress =>
           importProgressJson.write({ ...progress, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) })
         )
       }

@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
+import { mkdtempDisposable } from 'node:fs/promises'
 import { connect, type Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
@@ -161,7 +165,11 @@ test('a read that must stop ends in Kubo, is not handed to a member, and gives i
   await using member = await ScriptedKubo.start({ cat: answers('member') })
   let isHeld = true
   const permit = { mustBeOffline: false, signal: stop.signal, [Symbol.dispose]: () => void (isHeld = false) }
-  await using proxy = await open(kubo, { ...clusterOf(member), holdersForRead: async () => [], admitRead: async () => permit })
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-profile-'))
+  const profileFile = join(folder.path, 'profile')
+  const failover = { ...clusterOf(member), holdersForRead: async () => [], admitRead: async () => permit }
+  await using proxy = await openTestIpfsProxy(cluster, kubo, { profileFile }, undefined, failover)
+  await until('the proxy knows which calls may fail over', () => existsSync(profileFile))
   assert.match((await call(proxy, 'cat?arg=x')).text, /it is full/)
   await left.promise
   assert.equal(isHeld, false)

@@ -1,0 +1,69 @@
+/** What a response must do differently behind a reverse proxy. */
+import type { IncomingMessage } from 'node:http'
+import { refused } from '../../src/errors.ts'
+
+export type ReverseProxy = 'nginx' | 'other'
+
+/** Well below the 60 s for which nginx and most load balancers wait by default. */
+export const proxiedHeartbeatMs = 20_000
+/** The lines of about 200,000 files. */
+const heldBytesMax = 32 << 20
+const forwardingHeaders: readonly string[] = ['forwarded', 'via', 'x-forwarded-for', 'x-real-ip']
+
+/**
+ * nginx adds no forwarding header unless it is told to. But it writes `Connection: close`, or `te` for trailers, before all headers of its
+ * client, while programs that close their connections say so after their `User-Agent` or `Content-Type`.
+ *
+ * @param headers names and values alternate, in the order of the request
+ * @returns `undefined` for a direct client, and for a proxy that leaves no trace, such as HAProxy
+ */
+export function reverseProxyOf(headers: readonly string[]): ReverseProxy | undefined {
+  const names = headers.filter((_, at) => at % 2 === 0).map(name => name.toLowerCase())
+  const first = names.findIndex(name => name === 'connection' || name === 'user-agent' || name === 'content-type')
+  if (names[first] === 'connection' && /^(close|te)$/.test(headers[2 * first + 1] ?? '')) return 'nginx'
+  return names.some(name => forwardingHeaders.includes(name)) ? 'other' : undefined
+}
+
+interface HeldLines<Line> {
+  readonly proxy: ReverseProxy | undefined
+  readonly hasBodyEnded: () => boolean
+  /** Such a line is dropped instead of held, because a later one makes it obsolete. */
+  readonly isProgress: (line: Line) => boolean
+  /** Roughly the memory that a line takes. */
+  readonly bytesOf: (line: Line) => number
+}
+
+/**
+ * Behind a reverse proxy, holds the lines of a response back until the request's body has ended. nginx stops sending a body once the
+ * response has begun, and so does Caddy for clients of HTTP/1.1. If too many lines are held, other proxies get them after all.
+ *
+ * @throws ClusterError `refused` if too many lines are held behind nginx, where the call would hang
+ */
+export function afterBody<Line>(lines: AsyncIterable<Line>, options: HeldLines<Line>): AsyncIterable<Line> {
+  return options.proxy === undefined ? lines : held(lines, options)
+}
+
+/** The options of {@link afterBody} that come from a request of Node's server. */
+export function bodyOf(request: IncomingMessage): Pick<HeldLines<never>, 'proxy' | 'hasBodyEnded'> {
+  // Hardly any client but a proxy still speaks HTTP/1.0.
+  const proxy = reverseProxyOf(request.rawHeaders) ?? (request.httpVersion === '1.0' ? 'other' : undefined)
+  return { proxy, hasBodyEnded: () => request.complete }
+}
+
+async function* held<Line>(lines: AsyncIterable<Line>, options: HeldLines<Line>): AsyncIterable<Line> {
+  const { proxy, hasBodyEnded, isProgress, bytesOf } = options
+  const waiting: Line[] = []
+  let heldBytes = 0
+  for await (const line of lines) {
+    if (hasBodyEnded() || heldBytes > heldBytesMax) {
+      yield* waiting.splice(0)
+      yield line
+    } else if (!isProgress(line)) {
+      waiting.push(line)
+      heldBytes += bytesOf(line)
+      if (heldBytes > heldBytesMax && proxy === 'nginx')
+        throw refused('this upload has too many files to pass through nginx: send it in smaller parts, or to the port of the peer itself')
+    }
+  }
+  yield* waiting
+}
