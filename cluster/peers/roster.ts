@@ -10,9 +10,9 @@ import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
 import type { Informer } from '../reports/informer.ts'
 import type { Monitor } from '../reports/monitor.ts'
 import { isKuboUpIn, kuboStateOf, type Report } from '../reports/report.ts'
+import type { StoredField } from '../reports/stored-field.ts'
 import type { GcGuard } from '../space/gc-guard.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import type { StoredTags } from './stored-tags.ts'
 
 export interface RosterParts {
   readonly self: PeerId
@@ -20,7 +20,7 @@ export interface RosterParts {
   readonly members: () => readonly ClusterMember[]
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
-  readonly storedTags: Pick<StoredTags, 'of'>
+  readonly storedTags: Pick<StoredField<Readonly<Record<string, string>>>, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'reportSection'>
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
   readonly gcGuard: () => Pick<GcGuard, 'isCollecting' | 'isBlockingPins'>

@@ -14,10 +14,10 @@ import { PeerRemoval } from '../peers/removal.ts'
 import { Replacement } from '../peers/replacement.ts'
 import { Roster } from '../peers/roster.ts'
 import { Secrets } from '../peers/secret-rotation.ts'
-import { StoredTags } from '../peers/stored-tags.ts'
 import { Votes } from '../peers/votes.ts'
 import { Absences } from '../reports/absences.ts'
 import { ClusterTime } from '../reports/cluster-time.ts'
+import { StoredField } from '../reports/stored-field.ts'
 import type { LowerLayers } from './lower-layers.ts'
 
 export type PeersParts = ReturnType<typeof buildPeers>
@@ -38,7 +38,8 @@ export function buildPeers(
   const isConnected = (peer: PeerId) => network.isConnected(peer)
   const absences = new Absences({ self, members, isConnected, monitor, kuboGoneMs: () => tracker.kuboGoneMs, clock })
   const lag = new LagDetector({ clock })
-  const storedTags = new StoredTags({ store: lower.store, monitor, members })
+  // Without them, a peer that restarts during the outage of a region would take the absent members off their pins.
+  const storedTags = new StoredField({ store: lower.store, members, reported: peer => monitor.of(peer)?.report.tags }, 'tags')
   // The roster needs the duties and the removals, which need the roster.
   const roster: Roster = new Roster(
     {

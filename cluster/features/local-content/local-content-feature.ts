@@ -1,94 +1,117 @@
-/** Local content: one note in `health` about what a Kubo has and the cluster does not replicate, which is MFS, manual pins and keys. */
-import { z } from 'zod'
+/** Local content: notes in `health` about what a Kubo has and the cluster does not replicate, which is MFS, manual pins and keys. */
+import { isDeepStrictEqual } from 'node:util'
 import { emptyFolderCid, rawCid } from '../../../src/blocks/cids.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
-import { counted } from '../../../src/text/counted.ts'
-import { peerNames } from '../../../src/text/name-lists.ts'
-import type { Cid } from '../../../src/types.ts'
+import { cidBytes } from '../../../src/text/codec.ts'
+import type { Cid, PeerId } from '../../../src/types.ts'
 import type { HealthView } from '../../health/feature-health.ts'
+import { holds } from '../../placement/allocator.ts'
 import { reportSection } from '../../reports/report-section.ts'
+import { StoredField } from '../../reports/stored-field.ts'
+import { keyText } from '../../state/store/keys.ts'
+import { cidOfRow, stampBytes } from '../../state/tables/trash.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import type { FollowersFeature } from '../followers/followers-feature.ts'
+import { countedMax, type LocalContent, localContent, localContentNotes } from './local-content-notes.ts'
 
-const shape = z.object({ mfs: z.number(), pins: z.number(), keys: z.number(), kubo: z.string() })
-const section = reportSection('localContent', shape)
-type Kind = 'mfs' | 'pins' | 'keys'
+type Followers = Pick<FollowersFeature, 'ownsList'>
+type Counts = Partial<LocalContent>
 
+const section = reportSection('localContent', localContent)
+const nothing: LocalContent = { mfs: 0, pins: 0, keys: 0, kubo: '' }
 /** `ipfs init` pins it, and it is the root of an empty MFS. */
 const emptyFolder = rawCid(emptyFolderCid)
-/** Each counted pin costs a call to Kubo. */
-const countedMax = 100
 
-export function buildLocalContent(core: Core, followers: Pick<FollowersFeature, 'ownsList'>): Feature {
-  const { pinset, ipfs, agreed, health, settings } = core
-  const { kubo, tracker } = ipfs
-  const counts: Record<Kind, number> = { mfs: 0, pins: 0, keys: 0 }
-  const isLocal = async (cid: Cid): Promise<boolean> => rawCid(cid) !== emptyFolder && (await pinset.get(cid)) === undefined
-
-  const countMfs = async (signal: AbortSignal): Promise<number> => Number(await isLocal(await kubo.localBlocks.mfsRoot({ signal })))
-  const countKeys = async (signal: AbortSignal): Promise<number> =>
-    (await kubo.keyLabels({ signal })).filter(label => label !== 'self').length
-  const countPins = async (signal: AbortSignal): Promise<number> => {
-    let count = 0
-    for await (const pin of tracker.manualPins(signal)) {
-      if (!(await isLocal(pin.cid)) || (await followers.ownsList(pin.cid))) continue
-      // The record is as old as the last sweep.
-      if ((await kubo.hasPin(pin, { signal })) && ++count === countedMax) break
-    }
-    return count
+export function buildLocalContent(core: Core, followers: Followers): Feature {
+  const { self, store, monitor, ipfs, agreed, health, settings } = core
+  let counts: Counts = {}
+  /** Until Kubo answers, the counts from before the restart apply. */
+  const own = (): LocalContent => {
+    const { removed, ...content } = { ...nothing, ...stored.of(self), ...counts, kubo: settings.kubo.api }
+    return removed === undefined ? content : { ...content, removed }
   }
-  const workerFor = (kind: Kind, count: (signal: AbortSignal) => Promise<number>): Worker => ({
+  const reported = (peer: PeerId): LocalContent | undefined => {
+    if (peer === self) return own()
+    const last = monitor.of(peer)
+    return last && (section.of(last.report) ?? nothing)
+  }
+  const stored: StoredField<LocalContent> = new StoredField({ store, members: agreed.members, reported }, 'local-content')
+
+  const workerFor = (kind: 'mfs' | 'pins' | 'keys', count: (signal: AbortSignal) => Promise<Counts>): Worker => ({
     name: `local ${kind}`,
     intervalMs: 30_000,
     isDelayed: true,
     // Manual pins are found by reading all records.
     dutyCycle: kind === 'pins' ? 0.01 : 1,
     async work(signal) {
-      if (!agreed.consensus.isReady || tracker.kuboError !== '') return
-      const before = counts[kind]
+      if (!agreed.consensus.isReady || ipfs.tracker.kuboError !== '') return
       // Kubo may refuse these calls, and an outage has a problem of its own.
-      counts[kind] = await count(signal).catch(error => (error instanceof ClusterError ? before : Promise.reject(error)))
-      if (counts[kind] !== before) health.reporter.schedule()
+      const found = await count(signal).catch(error => (error instanceof ClusterError ? {} : Promise.reject(error)))
+      const before = own()
+      counts = { ...counts, ...found }
+      if (!isDeepStrictEqual(own(), before)) health.reporter.schedule()
     }
   })
-  const ownSection = () => (Object.values(counts).some(Boolean) ? { ...counts, kubo: settings.kubo.api } : undefined)
+  const ownSection = (): LocalContent | undefined => {
+    const content = own()
+    return content.mfs + content.pins + content.keys > 0 ? content : undefined
+  }
+  const notes = ({ peers, answering }: HealthView): readonly string[] =>
+    localContentNotes(
+      peers.map(peer => ({
+        ...(reported(peer.id) ?? stored.of(peer.id) ?? nothing),
+        name: peer.name,
+        isAnswering: answering.includes(peer)
+      }))
+    )
   return {
     api: {},
-    health: { sections: [section.from(ownSection)], notes: notesOf },
-    workers: [workerFor('mfs', countMfs), workerFor('pins', countPins), workerFor('keys', countKeys)]
+    health: { sections: [section.from(ownSection)], notes },
+    workers: [
+      stored.worker,
+      workerFor('mfs', async signal => ({ mfs: (await isMfsReplicated(core, signal)) ? 0 : 1 })),
+      workerFor('pins', signal => countPins(core, followers, signal)),
+      workerFor('keys', async signal => ({ keys: (await ipfs.kubo.keyLabels({ signal })).filter(label => label !== 'self').length }))
+    ]
   }
 }
 
-function notesOf({ answering, reportOf }: HealthView): readonly string[] {
-  const members = answering.flatMap(({ id, name }) => {
-    const found = section.of(reportOf(id))
-    return found ? { name, ...found } : []
-  })
-  const having = (kind: Kind) => members.filter(member => member[kind] > 0)
-  const total = (kind: Kind): number => members.reduce((sum, member) => sum + member[kind], 0)
-  const sentence = (kind: Kind, what: string, commands: string): readonly string[] =>
-    total(kind) === 0 ? [] : [`${what} on ${peerNames(having(kind))}: ${commands}.`]
-  const kubos = new Set(having('pins').map(({ kubo }) => kubo))
-  const source = kubos.size === 1 ? [...kubos].join() : 'KUBO_ADDRESS'
-  const pins = `${members.some(({ pins }) => pins >= countedMax) ? 'At least ' : ''}${counted(total('pins'), 'manual pin')}`
-  const sentences = [
-    ...sentence('mfs', 'Files in MFS', '"flotilla pin add $(ipfs files stat --hash /)", after each change'),
-    ...sentence('pins', pins, `"flotilla state import --keep-existing --from ${source}"`),
-    ...sentence(
-      'keys',
-      counted(total('keys'), 'IPNS key'),
-      '"ipfs key export KEY", "ipfs key rm KEY", "flotilla name import KEY KEY.key", then "flotilla name set KEY CID"'
-    )
-  ]
-  // An import would bring back the uploads that such a program has deleted.
-  if (total('pins') > 0)
-    sentences.push(
-      'If a program adds content at Kubo before it pins it in the cluster, manual pins may be content that it has unpinned: remove those from Kubo instead, and set flotilla.take_over_pins.',
-      'They may also be unpinned content if a peer has started with an empty folder beside its old Kubo: remove those too.'
-    )
-  return sentences.length === 0
-    ? []
-    : [`Some data is on one machine only. To replicate it, run these commands there. ${sentences.join(' ')}`]
+/** A pin of the root is not enough: MFS may link to content that no node has, and then that pin never completes. */
+async function isMfsReplicated({ self, ipfs, pinset, peers, copies }: Core, signal: AbortSignal): Promise<boolean> {
+  const root = await ipfs.kubo.localBlocks.mfsRoot({ signal })
+  if (rawCid(root) === emptyFolder) return true
+  const pin = await pinset.get(root)
+  if (pin?.mode !== 'recursive') return false
+  const holders = peers.roster.peers.filter(({ id }) => holds(id, pin))
+  // This peer's own copy counts only if the pin is meant to have no other.
+  for (const { id } of holders.filter(({ id, isAlive }) => isAlive && (id !== self || holders.length === 1)))
+    if ((await copies.view.recorded(id, [pin], { signal }))?.has(pin.cid)) return true
+  return false
+}
+
+async function countPins({ ipfs, pinset }: Core, followers: Followers, signal: AbortSignal): Promise<Counts> {
+  const cids: Cid[] = []
+  for await (const pin of ipfs.tracker.manualPins(signal)) {
+    if (rawCid(pin.cid) === emptyFolder || (await pinset.get(pin.cid)) !== undefined || (await followers.ownsList(pin.cid))) continue
+    // The record is as old as the last sweep.
+    if ((await ipfs.kubo.hasPin(pin, { signal })) && cids.push(pin.cid) === countedMax) break
+  }
+  const removed = await inTrash(pinset, cids, signal)
+  const [example] = removed
+  return { pins: cids.length, removed: example && { count: removed.size, example } }
+}
+
+/** The trash has no index by CID, so this reads the keys of all its rows. */
+async function inTrash({ trash }: Core['pinset'], cids: readonly Cid[], signal: AbortSignal): Promise<ReadonlySet<Cid>> {
+  const found = new Set<Cid>()
+  if (cids.length === 0) return found
+  const wanted = new Set(cids.map(cid => keyText(cidBytes(cid))))
+  const accepts = (id: Uint8Array): boolean => {
+    signal.throwIfAborted()
+    return wanted.has(keyText(id.subarray(stampBytes)))
+  }
+  for await (const row of trash.list({ accepts })) found.add(cidOfRow(row))
+  return found
 }

@@ -30,7 +30,8 @@
  * | `p/refill` | this peer may still have to get copies back, and is not ready until then | copies/refill.ts |
  * | `p/unscrubbed` | Kubo has lost blocks, and no scrub has ended since | tracker/scrub/loss-check.ts |
  * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
- * | `p/tags` | the tags that the other members have last reported | peers/stored-tags.ts |
+ * | `p/tags` | the tags that the other members have last reported | reports/stored-field.ts |
+ * | `p/local-content` | what only one member has, as each has last reported | reports/stored-field.ts |
  * | `p/unpinned` | when a client last stored blocks without a pin in this peer's Kubo | features/auto-gc/unpinned-uploads.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
