@@ -23,7 +23,7 @@ import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
 import { drain, listen, type OpenServer, opened } from '../http/server.ts'
 import type { Ports } from './access/origins.ts'
-import { accessDenied, ProxySecrets } from './access/proxy-secrets.ts'
+import { ProxySecrets } from './access/proxy-secrets.ts'
 import { readable, tokenRefusal } from './access/token-rights.ts'
 import { hasRequiredArguments } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
@@ -357,7 +357,7 @@ class IpfsProxy implements OpenServer {
   /** @returns the refusal for a client without a token; `undefined` if it may call */
   #checkSecret(head: RequestHead, path: string | undefined): Decision | undefined {
     const { isTokenRequired = this.#settings.isTokenRequired } = this.#tokens.policy()
-    if ((isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head)
+    if ((isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head, path)
     if (this.#isSecretMissing(head)) this.#missingSecrets.warn({ reason: secretMissing }, 'a client showed no secret')
     return undefined
   }
@@ -419,10 +419,10 @@ class IpfsProxy implements OpenServer {
     return hasRequiredArguments(command.arguments, call.args, headers) && !(command.isSum && this.#settings.sums === 'local')
   }
 
-  #deny({ headers }: RequestHead): Decision {
+  #deny({ headers }: RequestHead, path: string | undefined): Decision {
     const isWrong = this.#secrets.isWrong(headers)
     return serve(({ response, address }) => {
-      const answer = () => sendText(response, 403, accessDenied)
+      const answer = () => sendText(response, 403, this.#secrets.refusal(path, headers))
       if (isWrong) this.#refusedSecrets.refuse(address, answer)
       else answer()
     })

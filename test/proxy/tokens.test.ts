@@ -315,6 +315,13 @@ suite('the IPFS proxy', () => {
     for (const name of Object.keys(readable)) assert.equal(refusal('read', 'a/', name, '?arg=/ipfs/x'), undefined)
   })
 
+  test('the refusal names the path that a secret needs, except to a customer', () => {
+    for (const [name, query] of [['files/ls'], ['repo/gc'], ['add', '?to-files=/x']] as const) {
+      assert.match(refusal('pin', '', name, query) ?? '', new RegExp(`flotilla\\.door_access allows /api/v0/${name},`))
+      assert.doesNotMatch(refusal('pin', 'a/', name, query) ?? '', /door_access/)
+    }
+  })
+
   test('files/stat reads content by its CID, and nothing of MFS', () => {
     for (const query of [
       '',

@@ -39,6 +39,14 @@ export class ProxySecrets {
     return rules.length > 0 && (path === '/api/v0/version' || rules.some(rule => rule.paths.some(prefix => path.startsWith(prefix))))
   }
 
+  /** The text for a client that may not call: Kubo's message, and then the way in. */
+  refusal(path: string | undefined, headers: readonly string[]): string {
+    if (headerOf(headers, 'authorization') === undefined)
+      return `${accessDenied}Send a token from "flotilla token add". If the program cannot, have the load balancer add the header Authorization, as in docs/applications.md.\n`
+    if (this.isWrong(headers) || path === undefined) return accessDenied
+    return `${accessDenied}This secret needs ${path} among its AllowedPaths in flotilla.door_access.\n`
+  }
+
   #rulesFor(authorization: string) {
     const given = digest(authorization)
     return this.#rules.filter(rule => timingSafeEqual(rule.digest, given))

@@ -72,13 +72,16 @@ export function tokenRefusal(
   if (head.method !== 'POST' || head.hasUnknownExpectation || path === undefined || !isOfApi(head.target)) return `${refused} this request`
   const name = path.slice('/api/v0/'.length)
   const known = commandIn(path)
+  // Such a secret has no prefix and no quota, so it is not for a customer.
+  const wayIn = prefix === '' ? `: use a secret that flotilla.door_access allows ${path}, as in docs/applications.md` : ''
   if (known !== undefined) {
     const { command } = known
-    if (!allows(may, command.right) || (prefix !== '' && !command.isAllowedWithPrefix)) return `${refused} ${known.name}`
+    if (!allows(may, command.right) || (prefix !== '' && !command.isAllowedWithPrefix))
+      return `${refused} ${known.name}${command.right === 'administer' ? wayIn : ''}`
     if (command.arguments !== 'files') return undefined
-  } else if (!Object.hasOwn(readable, name) || readsMfs(name, head.target)) return `${refused} ${name}`
+  } else if (!Object.hasOwn(readable, name) || readsMfs(name, head.target)) return `${refused} ${name}${wayIn}`
   const option = unlistedOption(known?.name ?? name, head.target)
-  if (option !== undefined) return `${refused} the option ${option}`
+  if (option !== undefined) return `${refused} the option ${option}${wayIn}`
   const harm = prefix === '' ? undefined : harmToOthers(name, head.target, kuboVersion)
   return harm && `${refused} ${harm}`
 }

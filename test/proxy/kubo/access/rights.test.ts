@@ -42,6 +42,9 @@ test('secrets of the proxy open its paths with the rights of the peer, and no ot
   assert.equal((await call(proxy, 'config/show', reader)).status, 200)
   assert.equal((await call(proxy, 'id', reader)).status, 403)
   assert.equal((await call(proxy, 'config/show', ann)).status, 403)
+  assert.match((await call(proxy, 'id', reader)).text, /needs \/api\/v0\/id among its AllowedPaths/)
+  assert.match((await call(proxy, 'id')).text, /have the load balancer add the header Authorization/)
+  assert.doesNotMatch((await call(proxy, 'id', ann)).text, /AllowedPaths|balancer/)
 })
 
 test('while a protected Kubo does not answer, nobody changes or reads pins through the proxy', async () => {
