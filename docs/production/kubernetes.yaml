@@ -17,6 +17,9 @@ metadata:
   name: flotilla
 spec:
   selector: { app: flotilla }
+  # A client stays with one pod while that is ready, so it reads what it has just written.
+  sessionAffinity: ClientIP
+  sessionAffinityConfig: { clientIP: { timeoutSeconds: 86400 } }
   ports:
     - { name: rest, port: 9094 }
     - { name: proxy, port: 9095 }

@@ -59,6 +59,11 @@ test('every pod has what the Pod Security level "restricted" asks for, and a tem
   }
 })
 
+test('the service keeps a client with one pod', () => {
+  const service = allOf('Service').find(({ metadata }: { metadata: { name: string } }) => metadata.name === 'flotilla')
+  assert.equal(service.spec.sessionAffinity, 'ClientIP')
+})
+
 test('a stopping pod leaves the service first, then finishes its uploads, and stops Kubo last', () => {
   const [program, pauseSeconds] = peer.lifecycle.preStop.exec.command
   assert.equal(program, 'sleep')
