@@ -166,7 +166,7 @@ export function ipfsProxyPage(): string {
       'To replicate their present state, pin its root through the proxy:'
     ].join('\n'),
     '```sh\nipfs --api /ip4/127.0.0.1/tcp/9095 pin add --name my-files $(ipfs --api /ip4/127.0.0.1/tcp/9095 files stat --hash /)\n```',
-    'With the [pinning service](pinning-service.md#set-it-up), Kubo can do this after every change.',
+    'That pin never completes if MFS links to content that no node has. [Connect an application](../applications.md#files-in-mfs) has Kubo pin the root at intervals, and restores the files.',
     '## Settings',
     'The configuration has the proxy’s [addresses](configuration.md#apiipfsproxy) and its [other keys](configuration.md#flotilla).',
     'Each secret in `flotilla.door_access` allows the paths that begin with one of its `AllowedPaths`, and `/api/v0/version`:',

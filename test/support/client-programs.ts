@@ -12,15 +12,17 @@ const limitMs = 240_000
 
 export type Program = { readonly path: string } | { readonly missing: string }
 
-/** A Python environment with one package. */
-export async function pythonWith(packageName: string, version: string): Promise<Program> {
+/** A Python environment with one package. @param python such as `python3.12`, for a package that needs that version */
+export async function pythonWith(packageName: string, version: string, python = 'python3'): Promise<Program> {
   const folder = join(cache, `python-${packageName}-${version}`)
   const path = join(folder, 'bin', 'python')
   if (await exists(join(folder, 'complete'))) return { path }
   try {
     await rm(folder, { recursive: true, force: true })
     await mkdir(cache, { recursive: true })
-    await run('python3', ['-m', 'venv', folder], { timeout: limitMs })
+    // pyenv runs a version other than its default only if this variable names it.
+    const env = python === 'python3' ? process.env : { ...process.env, PYENV_VERSION: python.slice('python'.length) }
+    await run(python, ['-m', 'venv', folder], { timeout: limitMs, env })
     await run(path, ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', `${packageName}==${version}`], { timeout: limitMs })
     await mkdir(join(folder, 'complete'))
     return { path }
