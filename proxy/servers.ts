@@ -61,7 +61,9 @@ export async function openServers(
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )
-  const rest: OpenServer | null = opened.use(settings.rest && (await openRestServer({ ...served, serveHttp, canTakePins }, settings.rest)))
+  const rest: OpenServer | null = opened.use(
+    settings.rest && (await openRestServer({ ...served, failover, serveHttp, canTakePins }, settings.rest))
+  )
   const kubo: OpenServer | null = opened.use(settings.kubo && (await openIpfsProxy({ ...served, failover }, settings.kubo)))
   const gateway: OpenServer | null = opened.use(
     settings.gateway && (await openGatewayServer({ ...served, gatewayMetrics: metrics?.ofGateway() }, settings.gateway))

@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream'
 import type { ContentApi } from '../../src/api/gateway.ts'
-import type { FailoverApi } from '../../src/api/proxy-failover.ts'
+import type { FailoverApi, RelayedPort } from '../../src/api/proxy-failover.ts'
 import type { ReadPermit } from '../../src/api/read-permits.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -16,7 +16,7 @@ import type { Carrier } from '../net/carrier.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { ReadHolders } from './read-holders.ts'
 
-const service = 'ipfs-proxy'
+const services = { proxy: 'ipfs-proxy', rest: 'rest-upload' } as const
 /** A read does not wait longer for its holders: any other Kubo fetches the content from them. */
 const locateMs = 500
 /** A frozen member delays a read for no longer than this. */
@@ -102,16 +102,19 @@ export class ProxyService implements FailoverApi {
     return able.sort((a, b) => b.freeBytes - a.freeBytes).map(({ id }) => id)
   }
 
-  async connect(member: PeerId, { isUpload, ...options }: { readonly isUpload?: boolean } & Abortable): Promise<Duplex> {
+  async connect(
+    member: PeerId,
+    { isUpload, port = 'proxy', ...options }: { readonly isUpload?: boolean } & RelayedPort & Abortable
+  ): Promise<Duplex> {
     const { guard, carrier } = this.#parts
     if (isUpload) await guard.requireSubstitute(member, options)
     using limit = new AbortScope([options.signal], { ms: isUpload ? null : openMs })
-    return this.#endedWith(member, await carrier.open(member, service, limit))
+    return this.#endedWith(member, await carrier.open(member, services[port], limit))
   }
 
-  serve(accept: (connection: Duplex) => void): Disposable {
+  serve(accept: (connection: Duplex) => void, { port = 'proxy' }: RelayedPort = {}): Disposable {
     const { carrier, guard } = this.#parts
-    return carrier.serve(service, (stream, { from }) => {
+    return carrier.serve(services[port], (stream, { from }) => {
       // Even a read would ask the public network for a private CID, and wait in vain.
       if (guard.refusal) throw guard.refusal
       accept(this.#endedWith(from, stream))

@@ -3,6 +3,7 @@
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
 import type { FastifyInstance, FastifyReply } from 'fastify'
+import { tokenIn } from '../../src/api/customers.ts'
 import type { Json } from '../../src/api/json/fields.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { decodeDelta, deltaType } from '../../src/sites/delta.ts'
@@ -14,7 +15,8 @@ import { Upstream } from '../kubo/http/upstream.ts'
 import { type AddOptions, readAddOptions } from './add-options.ts'
 import { BaseVersion } from './base-version.ts'
 import { requireRight } from './routes.ts'
-import { type Added, type UploadCall, type UploadParts, upload } from './upload.ts'
+import type { Added, UploadCall } from './upload.ts'
+import { UploadRelay, type UploadRelayParts } from './upload-relay.ts'
 
 /** The Kubo that gets the uploads. */
 export interface KuboSettings {
@@ -26,25 +28,27 @@ export interface KuboSettings {
   readonly pinTimeoutMs: number
 }
 
+type Upload = (call: UploadCall) => AsyncIterable<Added>
+
 /** Of a line, besides its name. */
 const lineBytes = 128
 
 export function addUploads(
   app: FastifyInstance,
-  { api, uploads, log, callers }: Pick<UploadParts, 'api' | 'uploads' | 'log'> & { callers: RequestCallers },
+  { callers, ...parts }: Omit<UploadRelayParts, 'kubo' | 'closing' | 'pinTimeoutMs'> & { callers: RequestCallers },
   settings: KuboSettings
 ): void {
   const kubo = new Upstream(settings.node, settings.authorization)
   const closing = new AbortController()
   const running = new Set<Promise<void>>()
+  const { api } = parts
+  const relay = new UploadRelay({ ...parts, kubo, closing: closing.signal, pinTimeoutMs: settings.pinTimeoutMs })
   app.addHook('onClose', async () => {
     closing.abort(new ClusterError({ code: 'not_ready' }, 'this peer is stopping'))
     // Uploads that were cut off may still have pins to remove.
-    await Promise.allSettled(running)
+    await Promise.allSettled([...running, relay[Symbol.asyncDispose]()])
     kubo[Symbol.dispose]()
   })
-  const { pinTimeoutMs } = settings
-  const parts: UploadParts = { api, uploads, log, kubo, closing: closing.signal, pinTimeoutMs }
   withRawBodies(app, scope => {
     addPath(scope, '/add', {
       async POST({ query, signal }, reply) {
@@ -57,11 +61,10 @@ export function addUploads(
         const { base, pin } = options
         const version = base && (await BaseVersion.open({ api: caller.api, blocks: api }, base.label, base.number, { signal }))
         const limit = await caller.beginUpload?.({ isDeploy: pin?.staging !== undefined, signal })
-        const [own, call] = [
-          { ...parts, api: caller.api },
-          { options, body, type, signal, limit, caller }
-        ]
-        const answered = answer(reply, version ? uploadDelta(own, call, version) : upload(own, call), options)
+        const token = callers.hasToken(body) ? tokenIn(body.headers.authorization) : undefined
+        const upload: Upload = call => relay.upload(call, { query, token })
+        const call = { options, body, type, signal, limit, caller }
+        const answered = answer(reply, version ? uploadDelta(upload, call, version) : upload(call), options)
         running.add(answered)
         await answered.finally(() => running.delete(answered))
       }
@@ -79,13 +82,13 @@ function formTypeOf({ headers }: IncomingMessage, { base }: AddOptions): string 
 }
 
 /** If the form cannot be restored, the upload ends as if its client had left, so Kubo never takes a part for the whole. */
-async function* uploadDelta(parts: UploadParts, call: UploadCall, base: BaseVersion): AsyncIterable<Added> {
+async function* uploadDelta(upload: Upload, call: UploadCall, base: BaseVersion): AsyncIterable<Added> {
   const failed = new AbortController()
   // The connection has to outlive a failure, to carry the error.
   const delta = decodeDelta(call.body.iterator({ destroyOnReturn: false }))
   const body = Readable.from(base.expand(delta), { objectMode: false }).on('error', error => failed.abort(error))
   try {
-    yield* upload(parts, { ...call, body, signal: AbortSignal.any([call.signal, failed.signal]) })
+    yield* upload({ ...call, body, signal: AbortSignal.any([call.signal, failed.signal]) })
   } catch (error) {
     call.signal.throwIfAborted()
     failed.signal.throwIfAborted()

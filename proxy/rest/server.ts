@@ -12,6 +12,7 @@ import { addUploads, type KuboSettings } from './add.ts'
 import { sendEnd, wantsEvents } from './feed-response.ts'
 import { cannotTakePins, readinessPath } from './routes/health.ts'
 import { addRoutes } from './routes.ts'
+import type { UploadRelayParts } from './upload-relay.ts'
 
 export interface RestSettings extends ApiServerSettings {
   /** The Kubo for uploads. */
@@ -22,6 +23,7 @@ export interface RestParts extends ApiServerParts {
   readonly api: ClusterApi
   readonly access: Access
   readonly uploads: UploadApi
+  readonly failover: UploadRelayParts['failover']
   readonly canTakePins: (options: ReadinessOptions) => Promise<boolean>
 }
 
@@ -39,12 +41,12 @@ const service = {
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
 export function openRestServer(parts: RestParts, settings: RestSettings): Promise<OpenServer> {
-  const { api, uploads, log, canTakePins } = parts
+  const { api, access, uploads, failover, log, canTakePins } = parts
   const members = new MemberPages({ api }, settings)
   return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
     addDashboard(app, { log, members })
     addRoutes(app, { api, callers, canTakePins })
-    addUploads(app, { api, uploads, log, callers }, settings.kubo)
+    addUploads(app, { api, access, uploads, failover, log, callers }, settings.kubo)
   })
 }
 

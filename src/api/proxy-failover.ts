@@ -4,6 +4,11 @@ import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, PeerId } from '../types.ts'
 import type { ReadAdmission } from './read-permits.ts'
 
+export interface RelayedPort {
+  /** Default: `proxy`. A connection to `rest` carries one upload, see `proxy/rest/upload-relay.ts`. */
+  readonly port?: 'proxy' | 'rest'
+}
+
 export interface FailoverApi extends ReadAdmission {
   /** Whether the Kubo behind the proxy has failed this peer's last check. */
   isKuboSuspected(): boolean
@@ -40,10 +45,10 @@ export interface FailoverApi extends ReadAdmission {
    * @param options.isUpload refuses a member whose Kubo may be outside the private swarm of this peer's
    * @throws ClusterError if the member cannot be dialled, has no proxy, or runs an older release. The message may name addresses
    */
-  connect(member: PeerId, options: { readonly isUpload?: boolean } & Abortable): Promise<Duplex>
+  connect(member: PeerId, options: { readonly isUpload?: boolean } & RelayedPort & Abortable): Promise<Duplex>
 
   /** Passes the connections of other members to `accept`, until the result is disposed of. */
-  serve(accept: (connection: Duplex) => void): Disposable
+  serve(accept: (connection: Duplex) => void, options?: RelayedPort): Disposable
 
   /** Resolves when this peer has applied all changes that were agreed before the call. @throws ClusterError without a leader */
   readBarrier(options: Abortable): Promise<unknown>

@@ -44,7 +44,7 @@ test('the page has each route, and no other', async () => {
   addRoutes(app, { api, callers, canTakePins: api.canTakePins })
   addUploads(
     app,
-    { api, uploads: api.uploads, callers, log: openLog({ level: 'silent', name: 'test' }) },
+    { api, access: api.access, uploads: api.uploads, failover: api.failover, callers, log: openLog({ level: 'silent', name: 'test' }) },
     { node: '/ip4/127.0.0.1/tcp/1', authorization: null, pinTimeoutMs: 120_000 }
   )
   await app.ready()

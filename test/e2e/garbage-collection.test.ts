@@ -41,6 +41,15 @@ test('a busy member finishes its uploads and then collects, while another member
 
   const later = await upload(world, 'replication=1')
   assert.deepEqual([await has(world, later), await world.holders(later), await has(world, garbage)], [false, [1], true])
+  const rest = `http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}/add?stream-channels=false`
+  const headers = { authorization: `Bearer ${(await world.peer(0).client.addToken('app')).token.reveal()}` }
+  const added = await fetch(`${rest}&name=report&replication=1`, { method: 'POST', headers, body: formOf(3 * mib) })
+  const [{ cid }] = (await added.json()) as [{ cid: Cid }]
+  const { name, createdBy } = await world.peer(0).client.allocation(cid)
+  assert.deepEqual([await has(world, cid), await world.holders(cid), name, createdBy], [false, [1], 'report', 'app'])
+  const refused = await fetch(`${rest}&replication=3`, { method: 'POST', body: formOf(100) })
+  assert.deepEqual([refused.status, /not enough peers/.test(await refused.text())], [409, true])
+  assert.equal(await has(world, garbage), true)
   const earlier = await running.end()
   assert.deepEqual(errorsOf(await collection), [])
   assert.deepEqual([await has(world, earlier), await has(world, garbage)], [true, false])

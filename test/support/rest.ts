@@ -26,6 +26,13 @@ export const restSettings: RestSettings = {
   kubo: { node: '/unix/nonexistent/kubo.sock', authorization: null, pinTimeoutMs: 120_000 }
 }
 
+export const noOtherMembers: RestParts['failover'] = {
+  membersForUpload: () => [],
+  connect: () => Promise.reject(new Error('there is no other member')),
+  serve: () => new DisposableStack(),
+  readBarrier: async () => {}
+}
+
 export interface TestServer extends OpenServer {
   /** Without a slash at the end. */
   readonly url: string
@@ -59,6 +66,7 @@ export async function openTestServer(
         isCollecting: () => false,
         beginUnpinned: () => undefined
       },
+      failover: noOtherMembers,
       access: api.access,
       canTakePins: api.canTakePins ?? (async () => true),
       metrics,

@@ -12,7 +12,7 @@ import { certificates } from '../../support/certificates.ts'
 import { testCid } from '../../support/cids.ts'
 import { silent } from '../../support/network.ts'
 import { watchFollows } from '../../support/overrides.ts'
-import { restSettings } from '../../support/rest.ts'
+import { noOtherMembers, restSettings } from '../../support/rest.ts'
 import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
@@ -30,6 +30,7 @@ async function open(api: TestCluster, settings: Settings = {}) {
         openPipeline: async () => undefined
       },
       api,
+      failover: noOtherMembers,
       access: api.access,
       canTakePins: () => api.canTakePins(),
       log: silent,
