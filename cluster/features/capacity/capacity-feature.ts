@@ -8,7 +8,7 @@ import { shortfallText } from '../../../src/status/capacity.ts'
 import { nameOf, peerNames } from '../../../src/text/name-lists.ts'
 import type { Capacity } from '../../../src/types.ts'
 import type { HealthView } from '../../health/feature-health.ts'
-import { unavailabilityOf } from '../../reports/availability.ts'
+import { afterCollection, unavailabilityOf } from '../../reports/availability.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import { roomForNewContent } from './new-content.ts'
@@ -24,7 +24,7 @@ export function buildCapacity({ settings, pinset, peers, clock }: Core): Feature
     const startMs = clock.monotonicMs()
     const members = peers.candidates()
     const factors = { min: settings.pins.replicationMin, max: settings.pins.replicationMax }
-    const state = JSON.stringify([factors, members.map(member => unavailabilityOf(member)?.text)])
+    const state = JSON.stringify([factors, members.map(member => unavailabilityOf(afterCollection(member))?.text)])
     if (last?.state === state && startMs < last.untilMs) return last.capacity
     const room = roomForNewContent(members, factors)
     const capacity = room && { ...room, ...(groups.isReady && roomForReplacement(members, [...groups.all])) }

@@ -15,7 +15,7 @@ import { roomUntil } from '../../reports/member-space.ts'
 type Disk = Pick<Candidate, 'id' | 'isAlive' | 'location'> & { freeBytes: number }
 
 /** The pins that stand for all new content. Their random holders cause an error of a few percent, and each costs a hash for each disk. */
-const steps = { least: 200, hashes: 3_000 } as const
+const steps = { least: 100, hashes: 3_000 } as const
 
 /** @returns `undefined` if the space of no member is known */
 export function roomForNewContent(members: readonly Candidate[], { min, max }: Factors): Capacity | undefined {

@@ -4,10 +4,13 @@
  */
 import type { Capacity } from '../../../src/types.ts'
 import type { Candidate } from '../../placement/allocator.ts'
-import { bytesWithoutRoom, type CountedGroup, groupsByKubo, kuboKeyOf, pinsIn } from '../../placement/move-estimates.ts'
+import { bytesWithoutRoom, type CountedGroup, groupsByKubo, kuboKeyOf, pinsIn, roomForMoves } from '../../placement/move-estimates.ts'
 import { isKuboUp } from '../../reports/availability.ts'
 
 export type ReplacementRoom = Pick<Capacity, 'missingBytes' | 'hardestToReplace'>
+
+/** The failure of each member costs a pass over its groups, and fifty members have up to 20,000 groups. */
+const triedMax = 5
 
 /** @returns no fields if that is not known, or if every pin is on all machines, so that nothing would move */
 export function roomForReplacement(members: readonly Candidate[], groups: readonly CountedGroup[]): ReplacementRoom {
@@ -17,8 +20,9 @@ export function roomForReplacement(members: readonly Candidate[], groups: readon
   const kubos = [...byKubo.values()]
   const movable = new Set(groups.filter(group => group.allocations.length > 0 && kubos.some(held => !held.has(group))))
   if (movable.size === 0) return {}
-  const failures = staying.map(member => {
-    const held = [...(byKubo.get(kuboKeyOf(member)) ?? [])]
+  const heldBy = (member: Candidate): Iterable<CountedGroup> => byKubo.get(kuboKeyOf(member)) ?? []
+  const failures = likelyHardest(staying, member => pinsIn(heldBy(member))).map(member => {
+    const held = [...heldBy(member)]
     const moving = held.filter(group => movable.has(group))
     const missingIfSharedBy = (pins: number): number => {
       const bytesEach = (member.usedBytes ?? 0) / pins
@@ -32,6 +36,17 @@ export function roomForReplacement(members: readonly Candidate[], groups: readon
   const worst = failures.reduce((one, other) => (other.missingBytes > one.missingBytes ? other : one))
   if (worst.missingBytes > 0) return { missingBytes: worst.missingBytes, hardestToReplace: worst.id }
   return failures.some(({ isDoubtful }) => isDoubtful) ? {} : { missingBytes: 0 }
+}
+
+/** The largest members, whose copies and room would both be gone, and those with the largest pins. They keep their order. */
+function likelyHardest(members: readonly Candidate[], pinsOf: (member: Candidate) => number): readonly Candidate[] {
+  const topBy = (bytesOf: (member: Candidate) => number, count: number): readonly Candidate[] => {
+    const ranked = members.map(member => ({ member, bytes: bytesOf(member) })).sort((a, b) => b.bytes - a.bytes)
+    return ranked.slice(0, count).map(({ member }) => member)
+  }
+  const largest = topBy(member => (member.usedBytes ?? 0) + roomForMoves(member), triedMax)
+  const withLargestPins = topBy(member => (member.usedBytes ?? 0) / Math.max(1, pinsOf(member)), 2)
+  return members.filter(member => largest.includes(member) || withLargestPins.includes(member))
 }
 
 /** Whether all sizes are known, and no outage, drain or removal is about to use up an unknown part of the room. */

@@ -69,3 +69,12 @@ test('disks of the size that the tutorial asks for can replace a machine, and ar
       assert.ok(!members.some(member => hasReached('nearly full', member)))
     }
 })
+
+test('among many members, the largest and the one with the largest pins are tried', () => {
+  const many = Array.from({ length: 20 }, (_, number) => sizedMember(number, 100, { usedGb: 90 }))
+  const groups = many.map((_, number) => on(1_000, number))
+  const large = sizedMember(20, 200, { usedGb: 110 })
+  assert.deepEqual(roomForReplacement([...many, large], [...groups, on(100_000, 20)]), lacking(10, 20))
+  const small = sizedMember(20, 20, { usedGb: 10 })
+  assert.deepEqual(roomForReplacement([...many, small], [...groups, on(1, 20)]), lacking(10, 20))
+})
