@@ -174,7 +174,8 @@ test('a mass removal is a problem at once, over all ports and after a restart, u
   assert.deepEqual(world.texts, [
     'ann has removed 10 pin requests, whose content a garbage collection would delete. ' +
       'To undo it: "flotilla trash restore --by ann --since 2023-11-14T22:13:20Z". ' +
-      'Until then, collect no garbage, and stop Kubos that run with --enable-gc. If it was meant, this message ends after a day.'
+      'Until then, collect no garbage, and stop Kubos that run with --enable-gc. ' +
+      'Automatic collections may go on, unless you run "flotilla ipfs gc pause --for 24h". If it was meant, this message ends after a day.'
   ])
   const ids = world.mass.problems.map(problemIdOf)
   await world.remove(10, 20)
