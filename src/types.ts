@@ -402,6 +402,8 @@ export interface PeerHealth {
   readonly hasHiddenCounts?: boolean
   /** Empty while its Kubo answers. */
   readonly kuboError: string
+  /** Set if its Kubo passes the heartbeat in spite of `kuboError`, so that its copies count. */
+  readonly isKuboUp?: boolean
   /**
    * Scrub age: within this time, the blocks of all the peer's pins were verified or fetched. `null` until all were, or if it is unknown.
    */

@@ -2,7 +2,7 @@
 
 import type { Overview, PeerHealth, PeerId, Problem, Role, Status, Transfer } from '../../src/types.ts'
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
-import type { Report } from '../reports/report.ts'
+import { isKuboUpIn, type Report } from '../reports/report.ts'
 import type { HealthView } from './feature-health.ts'
 import type { DetectedProblem } from './problem.ts'
 import { etcdNotes } from './problems/etcd-problems.ts'
@@ -113,6 +113,7 @@ function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus
     ...(current && merged(features.map(feature => feature.peerFields?.(current)))),
     ...(current?.fetching && { fetching: withMoves(current.fetching, currentLeaderReport(observed, consensus)?.restoring) }),
     kuboError: current?.kuboError ?? '',
+    ...(current?.kuboError && isKuboUpIn(current) && { isKuboUp: true }),
     inspectionAgeMs: current?.inspectionAgeMs ?? null,
     ...(current?.scrubbing && { scrubbing: current.scrubbing }),
     ...(current?.scrubEndAgeMs !== undefined && { scrubEndAgeMs: Math.round(current.scrubEndAgeMs + ageMs) }),

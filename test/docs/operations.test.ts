@@ -35,7 +35,9 @@ const setUps: readonly (readonly [page: string, block: string, steps: readonly (
       ['e', kill],
       ['f', kill]
     ]
-  ]
+  ],
+  // Without a Kubo no member can take another copy, so the pin gets a maximum that can be lowered.
+  ['places.md', 'flotilla peers ls', [['a', 'flotilla pin edit --all --rmin -1 --rmax -1']]]
 ]
 
 test('on the pages that span several machines, each block says where it runs', () => {
@@ -96,8 +98,6 @@ async function follow(block: PageBlock, hosts: ReadonlyMap<string, TestHost>, sa
     .replace(/^flotilla health$/m, 'flotilla health || [ $? = 1 ]')
     // For the same reason no copy is known, so the reader has to use the option that the page names.
     .replace(/^flotilla peers rm PEER$/m, 'flotilla peers rm --force PEER')
-    // Nor can any of them take another copy.
-    .replace(/^flotilla pin edit --all --rmin 2 --rmax 2$/m, '$& || [ $? = 1 ]')
     .replace('ADDRESS', hosts.get('a')?.address ?? '')
     .replace('PEER', /^c {2}(\S+)/m.exec(said)?.[1] ?? 'PEER')
   const at = `${block.location}, on ${host.name}`

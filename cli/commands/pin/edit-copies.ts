@@ -82,7 +82,8 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
 }
 
 async function warnOfSilentMembers(client: FlotillaClient): Promise<void> {
-  const silent = (await client.overview()).peers.filter(({ role, kuboError }) => role === 'unreachable' || kuboError !== '')
+  const { peers } = await client.overview()
+  const silent = peers.filter(({ role, kuboError, isKuboUp }) => role === 'unreachable' || (kuboError !== '' && !isKuboUp))
   if (silent.length === 0) return
   noteLine(
     `${peerNames(silent)}: the peer or its Kubo does not answer, so pins that get fewer copies stay on the others. "flotilla peers balance" evens that out later`

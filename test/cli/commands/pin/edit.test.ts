@@ -7,7 +7,7 @@ import { ClusterError } from '../../../../src/errors.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import { CommandHost } from '../../../support/command-host.ts'
-import { failingLate, failingStream } from '../../../support/overrides.ts'
+import { changeOverview, failingLate, failingStream } from '../../../support/overrides.ts'
 import { peerIds } from '../../../support/peer-ids.ts'
 import { openTestServer } from '../../../support/rest.ts'
 import { collect } from '../../../support/stream.ts'
@@ -212,4 +212,14 @@ test('bad input changes nothing, and each error has the way on', async () => {
   assert.match((await run('pin', 'edit', '--all', ...two)).err, /no leader \(after at least 1 of 2: solve the problem and run it again\)/)
   cluster.setReplication = failingStream(new ClusterError({ code: 'older_peers' }, 'upgrade it'))
   assert.match((await run('pin', 'edit', '--all', ...two)).err, /upgrade it, or call an upgraded peer with --host/)
+})
+
+test('the warning about silent members leaves out a Kubo that passes its heartbeat', async () => {
+  await using world = await open(cidsOf(1))
+  changeOverview(world.cluster, {}, [
+    { name: 'slow', kuboError: 'no answer to repo/stat', isKuboUp: true },
+    { name: 'down', kuboError: 'connection refused' }
+  ])
+  const { err } = await world.run('pin', 'edit', '--all', ...two)
+  assert.match(err, /^down: the peer or its Kubo does not answer/)
 })
