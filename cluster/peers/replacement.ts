@@ -33,7 +33,7 @@ import { findMax } from '../copies/endpoints.ts'
 import type { LastCopies, LastCopiesOptions } from '../copies/last-copies.ts'
 import type { EmitEvent } from '../events/events.ts'
 import type { Relocated, Relocator } from '../pins/relocator.ts'
-import { type Candidate, canTake } from '../placement/allocator.ts'
+import { type Candidate, willTake } from '../placement/allocator.ts'
 import { isKuboUp } from '../reports/availability.ts'
 import type { Report } from '../reports/report.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
@@ -227,7 +227,7 @@ export class Replacement {
       for await (const pins of batches(pinset.list({ where }), findMax)) {
         const own = this.#own
         // A cordoned machine keeps the pins that it has.
-        if (!canTake(own && { ...own, isCordoned: false, isKuboBlocked: false, isCollecting: false }) || !this.#isSilent(former)) return
+        if (!willTake(own && { ...own, isCordoned: false }) || !this.#isSilent(former)) return
         const moves = pins.filter(({ cid }) => !except.has(cid)).map(pin => moveOf(pin, { from: former, to: me.id }))
         const moved = await Array.fromAsync(relocator.agree(moves, { signal }))
         hasConflicts ||= moved.length < moves.length

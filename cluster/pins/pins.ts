@@ -178,7 +178,15 @@ export class Pins {
     const replication = capped({ replicationMin: min, replicationMax: max }, scope)
     const candidates = this.#parts.candidates()
     const cid = String(Math.random()) as Cid // it is only hashed
-    const placement = { cid, ...replication, current: [], isUnchanged: false, preferred: [...userAllocations, self], candidates }
+    const placement = {
+      cid,
+      ...replication,
+      current: [],
+      isUnchanged: false,
+      chosen: userAllocations,
+      preferred: [...userAllocations, self],
+      candidates
+    }
     const holders = replication.replicationMax === -1 ? candidates.filter(canTake).map(({ id }) => id) : allocate(placement)
     return holders.filter(id => id !== self)
   }

@@ -5,7 +5,7 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { findMax } from '../copies/endpoints.ts'
 import type { CopyVerifier } from '../copies/verify.ts'
 import { asPresent, type Candidate, canTake, placementOf, relocate } from '../placement/allocator.ts'
-import { afterFetching, asTargets, hasRoomFor } from '../placement/room.ts'
+import { afterFetching, asTargets, type CopySize, hasRoomFor } from '../placement/room.ts'
 import type { PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { agreeSeveral, inEntries } from './bulk-changes.ts'
@@ -34,11 +34,11 @@ export interface RelocateOptions extends Abortable {
   readonly cause?: 'gone' | 'lost' | 'filling'
   /** Pins that are fetched sooner than the other members are asked whether they already have them. */
   readonly cheap?: ReadonlySet<Cid>
-  /** With it, a pin goes only where it fits before moves stop. Without it, any member will do that is not full. */
+  /** With it, a pin goes only where it fits before moves stop. Without it, a pin that has no such place goes to any member that is not full. */
   readonly room?: {
     /** All members, with the space that earlier moves leave. */
     readonly members: () => readonly Candidate[]
-    readonly bytesOf: (cid: Cid) => number | null
+    readonly sizeOf: (cid: Cid) => CopySize | undefined
   }
 }
 
@@ -47,10 +47,8 @@ export interface Relocated {
   readonly after: Pin
 }
 
-export interface SizedPin {
+export interface SizedPin extends CopySize {
   readonly pin: Pin
-  /** `null` if the size is unknown. */
-  readonly bytes: number | null
 }
 
 /** Another call may change a pin after it was read. Its move is then decided again, at most this often in all. */
@@ -86,19 +84,22 @@ export class Relocator {
     if (cause === 'gone') members = members.map(asPresent)
     const holdersOf = (pin: Pin, targets: readonly Candidate[], having: readonly PeerId[] = []): readonly PeerId[] =>
       relocate(placementOf(pin, targets, having), { isFilling: cause === 'filling' })
-    const moving = pins.filter(pin => holdersOf(pin, members) !== pin.allocations).map(pin => ({ pin, bytes: room?.bytesOf(pin.cid) ?? 0 }))
+    const moving = pins.filter(pin => holdersOf(pin, members) !== pin.allocations).map(pin => ({ ...room?.sizeOf(pin.cid), pin }))
 
     // Peers that already have a copy are preferred: nothing has to be fetched, and it may be the only one.
     const costly = moving.filter(({ pin }) => !cheap?.has(pin.cid))
     const otherCopies = await this.findOtherCopies(costly, { signal })
     const planned: Relocated[] = []
-    for (const { pin, bytes } of moving) {
+    for (const { pin, bytes, missingBytes } of moving) {
       const found = otherCopies.get(pin.cid) ?? []
-      const having = [...pin.allocations, ...found]
-      const holders = holdersOf(pin, room ? asTargets(members, { bytes, having }) : members, found)
+      const copy = { bytes, missingBytes, having: [...pin.allocations, ...found] }
+      const targets = asTargets(members, copy)
+      let holders = holdersOf(pin, targets, found)
+      // A peer must be removable even if the others have reached the threshold at which moves stop. Those with room still come first.
+      if (!room) holders = holdersOf(pin, members, [...found, ...holders.filter(id => targets.some(one => one.id === id && canTake(one)))])
       if (holders === pin.allocations) continue
       planned.push({ before: pin, after: withHolders(pin, holders) })
-      members = afterFetching(members, { receivers: holders.filter(id => !having.includes(id)), bytes })
+      members = afterFetching(members, holders, copy)
     }
     return planned
   }

@@ -17,7 +17,7 @@ import { hash } from 'node:crypto'
 import { ClusterError } from '../../src/errors.ts'
 import { chosenPeersOf } from '../../src/pin-requests.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
+import { afterCollection, type MemberState, unavailabilityOf } from '../reports/availability.ts'
 import { isBetterHolder, isLower, type Location, neighboursOf, sharesDomain } from './locations.ts'
 import { isAnyCrowded } from './room.ts'
 
@@ -74,8 +74,8 @@ export function allocate(placement: Placement): PeerId[] {
   if (placement.isUnchanged && distinct(kept, byId).length >= min) return placement.current.filter(id => byId.has(id))
   const order = ranking(placement, byId)
   const others = [...byId.keys()].filter(id => !kept.includes(id)).toSorted(order)
-  const available = others.filter(id => canTake(byId.get(id)))
-  const lastResort = others.filter(id => isLastResort(byId.get(id)))
+  const available = others.filter(id => (placement.chosen?.includes(id) ? willTake : canTake)(byId.get(id)))
+  const lastResort = others.filter(id => !available.includes(id) && isLastResort(byId.get(id)))
   const chosenFirst = (peers: readonly PeerId[]) => preferenceGroups(peers, { preferred: placement.chosen ?? [] })
   const withCopy = byTotalSpace(
     running.filter(id => complete.includes(id)),
@@ -121,7 +121,7 @@ export function moveTo(
   { replicationMax, candidates }: Pick<Placement, 'replicationMax' | 'candidates'>
 ): readonly PeerId[] {
   const byId = remainingById(candidates)
-  const available = wanted.filter(id => (holders.includes(id) && !byId.get(id)?.isLost) || canTake(byId.get(id)))
+  const available = wanted.filter(id => (holders.includes(id) && !byId.get(id)?.isLost) || willTake(byId.get(id)))
   // Holders that are reachable are kept in preference to those that are down.
   const isReachable = (id: PeerId) => isEligible(byId.get(id)) && byId.get(id)?.isAlive === true
   const others = holders.filter(id => !available.includes(id)).toSorted((a, b) => Number(isReachable(b)) - Number(isReachable(a)))
@@ -281,6 +281,11 @@ export function canTake(candidate: Candidate | undefined): boolean {
   return candidate !== undefined && !candidate.isLost && unavailabilityOf(candidate) === undefined
 }
 
+/** As {@link canTake}, but the pins may have to wait for a garbage collection. */
+export function willTake(candidate: Candidate | undefined): boolean {
+  return canTake(candidate && afterCollection(candidate))
+}
+
 /** Whether operators let the peer have new pins, and it answers. Its Kubo may be full or sick. */
 export function isInService(candidate: Candidate): boolean {
   return candidate.isAlive && !candidate.isLeaving && !candidate.isCordoned && isEligible(candidate)
@@ -288,11 +293,7 @@ export function isInService(candidate: Candidate): boolean {
 
 /** A garbage collection ends by itself, and a failed write may not recur. Neither is a reason to refuse a pin, or to give it fewer holders. */
 function isLastResort(candidate: Candidate | undefined): boolean {
-  return (
-    candidate !== undefined &&
-    !canTake(candidate) &&
-    canTake({ ...candidate, isKuboBlocked: false, isCollecting: false, kuboPinError: undefined })
-  )
+  return willTake(candidate && { ...candidate, kuboPinError: undefined })
 }
 
 /** Whether the copies of this peer count. */

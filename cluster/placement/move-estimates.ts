@@ -1,6 +1,6 @@
 /** Estimates the size of copies that move, and whether the other members have room for them. Plans and `status` share it. */
 import type { PeerId } from '../../src/types.ts'
-import { reasons, unavailabilityOf } from '../reports/availability.ts'
+import { afterCollection, reasons, unavailabilityOf } from '../reports/availability.ts'
 import { roomUntil } from '../reports/member-space.ts'
 import type { PinGroup } from '../state/indexes/pin-groups.ts'
 import type { Candidate } from './allocator.ts'
@@ -19,13 +19,10 @@ export function kuboKeyOf({ id, kuboId }: Candidate): string {
   return kuboId ?? id
 }
 
-/** A garbage collection ends by itself, so it must not change an estimate. */
-const withoutCollection = { isKuboBlocked: false, isCollecting: false } as const
-
 /** One member for each Kubo that takes new copies, or would if it were not full. */
 export function takersAmong(members: readonly Candidate[]): readonly Candidate[] {
   const able = members.filter(member => {
-    const reason = unavailabilityOf({ ...member, ...withoutCollection })
+    const reason = unavailabilityOf(afterCollection(member))
     return !member.isLost && (reason === undefined || reason === reasons.full)
   })
   return [...new Map(able.map(member => [kuboKeyOf(member), member])).values()]

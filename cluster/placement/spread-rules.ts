@@ -7,7 +7,7 @@
  */
 import { chosenPeersOf, isPlacedByHand, requestsOf } from '../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
-import { reasons, unavailabilityOf } from '../reports/availability.ts'
+import { afterCollection, reasons, unavailabilityOf } from '../reports/availability.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
 import { type Candidate, canTake, ranking } from './allocator.ts'
 import { isBetterHolder, isLower, knownDepth, leastUseful, neighboursOf } from './locations.ts'
@@ -131,6 +131,6 @@ export function predatesMarks(pin: Pin, marksSince: number): boolean {
 
 /** Whether a member needs a person before it takes pins again. A restart or a garbage collection ends by itself. */
 function isOutOfService(candidate: Candidate): boolean {
-  const unavailable = unavailabilityOf({ ...candidate, isCollecting: false })
+  const unavailable = unavailabilityOf(afterCollection(candidate))
   return candidate.isLost === true || (unavailable?.isSick === false && unavailable !== reasons.spaceUnknown)
 }

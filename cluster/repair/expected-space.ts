@@ -25,6 +25,7 @@ export class ExpectedSpace {
   readonly #parts: ExpectedSpaceParts
   readonly #reportLagMs: number
   readonly #byPeer = new Map<PeerId, Expectation>()
+  #settlements = 0
 
   /** @param settings.reportLagMs the time within which a member's report shows a change of its free space */
   constructor(parts: ExpectedSpaceParts, { reportLagMs }: { readonly reportLagMs: number }) {
@@ -32,11 +33,19 @@ export class ExpectedSpace {
     this.#reportLagMs = reportLagMs
   }
 
+  /** Grows whenever the moves to a member have ended, and its reports show them. */
+  get settlements(): number {
+    return this.#settlements
+  }
+
   /** All members, each with its reported free space or the expected one, whichever is less. */
   readonly members = (): readonly Candidate[] => {
     const nowMs = this.#parts.clock.monotonicMs()
-    for (const [peer, { runningMoves, endedMs }] of this.#byPeer)
-      if (runningMoves === 0 && nowMs - endedMs >= this.#reportLagMs) this.#byPeer.delete(peer)
+    for (const [peer, { runningMoves, endedMs }] of this.#byPeer) {
+      if (runningMoves > 0 || nowMs - endedMs < this.#reportLagMs) continue
+      this.#byPeer.delete(peer)
+      this.#settlements++
+    }
     return this.#parts.candidates().map(member => {
       const expected = this.#byPeer.get(member.id)
       if (expected === undefined || member.freeBytes === null) return member

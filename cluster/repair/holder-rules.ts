@@ -4,7 +4,7 @@ import type { PeerId } from '../../src/types.ts'
 import { asPresent, type Candidate, canTake, isUnderReplicated, wouldMove } from '../placement/allocator.ts'
 import { asTargets, type CopyToPlace, isAnyCrowded } from '../placement/room.ts'
 import { SpreadRules } from '../placement/spread-rules.ts'
-import { unavailabilityOf } from '../reports/availability.ts'
+import { afterCollection, unavailabilityOf } from '../reports/availability.ts'
 import { hasReached } from '../reports/member-space.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
 
@@ -43,12 +43,12 @@ export class HolderRules {
 
   /** A fingerprint of everything that decides which pins the members get. */
   get statesKey(): string {
-    const states = this.candidates.map(one => {
-      const { id, kuboId, isLost, isDraining, isLeaving, isCordoned, location } = one
-      const space = [isAnyCrowded([id], this.byId), hasReached('moves stop', one)]
-      return [id, kuboId, isLost, isDraining, isLeaving, isCordoned, location, unavailabilityOf(one)?.text, this.#returning.has(id), space]
-    })
-    return JSON.stringify(states)
+    return this.#keyOf(this.candidates)
+  }
+
+  /** As {@link statesKey}, but the same during a garbage collection. */
+  get lastingStatesKey(): string {
+    return this.#keyOf(this.candidates.map(afterCollection))
   }
 
   /** Whether a pin has holders that are no members, or fewer than its minimum, and can get others. */
@@ -59,7 +59,7 @@ export class HolderRules {
 
   /** Whether a pin has fewer holders than its minimum, and no other member can take it. */
   isUnplaced(pin: Allocation): boolean {
-    return isUnderReplicated(pin, this.#kubos) && !wouldMove(pin, this.#present)
+    return isUnderReplicated(pin, this.#kubos) && !wouldMove(pin, this.#present.map(afterCollection))
   }
 
   /** Whether a pin should leave a drained or lost member, and no other member can take it. */
@@ -68,7 +68,7 @@ export class HolderRules {
     const holders = pin.allocations.map(id => this.byId.get(id))
     const eligible = holders.filter(holder => holder && !holder.isLost && !holder.isDraining).length
     const needsHolders = holders.some(holder => holder?.isDraining) || eligible < Math.max(1, pin.replicationMin)
-    return needsHolders && !wouldMove(pin, this.#targetsFor(copy))
+    return needsHolders && !wouldMove(pin, this.#targetsFor(copy).map(afterCollection))
   }
 
   /** `null` if the pin needs no other holder, or if no member can take it. */
@@ -84,6 +84,15 @@ export class HolderRules {
     if (!mayFill || type !== 'pin' || allocations.length >= replicationMax) return null
     const hasRoom = targets.some(candidate => canTake(candidate) && !allocations.includes(candidate.id))
     return hasRoom && wouldMove(pin, targets, { isFilling: true }) ? 'filling' : null
+  }
+
+  #keyOf(members: readonly Candidate[]): string {
+    const states = members.map(one => {
+      const { id, kuboId, isLost, isDraining, isLeaving, isCordoned, location } = one
+      const space = [isAnyCrowded([id], this.byId), hasReached('moves stop', one)]
+      return [id, kuboId, isLost, isDraining, isLeaving, isCordoned, location, unavailabilityOf(one)?.text, this.#returning.has(id), space]
+    })
+    return JSON.stringify(states)
   }
 
   #targetsFor(copy: CopyToPlace | undefined): readonly Candidate[] {

@@ -68,10 +68,14 @@ import { FailingCopies, type FailingCopiesParts } from './failing-copies.ts'
 import { HolderRules, type Need, needs } from './holder-rules.ts'
 import type { MoveLimits } from './move-progress.ts'
 import { Moves, type MovesParts, type MoveWeight } from './moves.ts'
-import { notLeading, RepairQueue } from './repair-queue.ts'
+import { notLeading, RepairQueue, type RepairQueueParts } from './repair-queue.ts'
 import { Spreader, type SpreaderParts } from './spreader.ts'
 
-export interface RepairLoopParts extends MovesParts, SpreaderParts, Pick<FailingCopiesParts, 'rpc'> {
+export interface RepairLoopParts
+  extends MovesParts,
+    SpreaderParts,
+    Pick<RepairQueueParts, 'estimateMissing'>,
+    Pick<FailingCopiesParts, 'rpc'> {
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'count' | 'groups'>
   readonly relocator: Pick<Relocator, 'relocate' | 'agree' | 'findOtherCopies'>
   readonly isLeader: () => boolean
@@ -266,7 +270,7 @@ export class RepairLoop implements CountObserver {
     const cids = (await Array.fromAsync(pinsOf(pinset, repairs.keys()))).filter(pin => isDue(queue.needOf(pin))).map(({ cid }) => cid)
     const cheap = new Set(repairs.values().flatMap(repair => (repair.hasSource && this.moves.isSmall(repair) ? [repair.cid] : [])))
     let moved = 0
-    const room = { members: space.members, bytesOf: (cid: Cid): number | null => repairs.get(cid)?.bytes ?? null }
+    const room = { members: space.members, sizeOf: (cid: Cid) => repairs.get(cid) }
     for await (const { before, after } of relocator.relocate(cids, { cause: need === 'filling' ? need : 'lost', cheap, room, signal })) {
       moved++
       this.#moved++

@@ -8,13 +8,16 @@
  */
 
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { pinsOf } from '../copies/cid-pages.ts'
 import type { CopyCount } from '../copies/copy-counts.ts'
 import { findMax } from '../copies/endpoints.ts'
+import type { EstimateMissing } from '../copies/missing-bytes.ts'
 import type { CopiesView, PeerCopies } from '../copies/view.ts'
 import type { Relocator, SizedPin } from '../pins/relocator.ts'
-import type { CopyToPlace } from '../placement/room.ts'
+import { canTake } from '../placement/allocator.ts'
+import { type CopySize, type CopyToPlace, hasRoomFor } from '../placement/room.ts'
 import type { SpreadVerdict } from '../placement/spread-rules.ts'
 import type { PinGroup } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -22,7 +25,8 @@ import { HolderRules, type Need, needs } from './holder-rules.ts'
 import { elastic, type MovesParts, type MoveWeight } from './moves.ts'
 import { SmallestPins } from './smallest-pins.ts'
 
-export interface RepairQueueParts extends Pick<MovesParts, 'measure'> {
+export interface RepairQueueParts extends Pick<MovesParts, 'measure' | 'space'> {
+  readonly estimateMissing: EstimateMissing
   readonly pinset: Pick<Pinset, 'get' | 'groups'>
   readonly view: Pick<CopiesView, 'read'>
   readonly relocator: Pick<Relocator, 'findOtherCopies'>
@@ -37,7 +41,7 @@ export interface Situation {
   readonly mayFill: boolean
 }
 
-export interface Repair extends MoveWeight {
+export interface Repair extends MoveWeight, Pick<CopySize, 'missingBytes'> {
   readonly cid: Cid
 }
 
@@ -63,6 +67,8 @@ export const notLeading: Situation = { rules: new HolderRules([]), mayRepair: fa
 const groupsAtOnce = 8
 /** A later count finds the last copies beyond this number. */
 const countedMax = 10_000
+/** A member with less room than this share of its space is asked for no estimate. Otherwise millions of small pins could need one. */
+const estimatedShareMin = 0.01
 
 export class RepairQueue {
   /** The next moves for each need. The caller removes those that it has made. */
@@ -74,6 +80,8 @@ export class RepairQueue {
   readonly #smallest = new SmallestPins()
   /** Whether a verdict depends on the size of pins, and so on the exact room of the members. */
   #hasSizedGroups = false
+  /** What {@link #smallest} was found for. */
+  #sizedKey = ''
   #situation = notLeading
   #judged = { situationKey: '', revision: -1, verdicts: new WeakMap<PinGroup, readonly Verdict[]>() }
   #groups = new Map<Verdict, PinGroup[]>()
@@ -89,9 +97,11 @@ export class RepairQueue {
     const situationKey = `${situation.mayRepair} ${situation.mayFill} ${situation.rules.statesKey}`
     const isSameSituation = situationKey === this.#judged.situationKey
     this.#situation = situation
+    // A member that has returned may have the copies that fit nowhere, and one that has got other pins may share blocks with them.
+    const sizedKey = `${situation.mayRepair} ${situation.mayFill} ${situation.rules.lastingStatesKey} ${this.#parts.space.settlements}`
+    if (sizedKey !== this.#sizedKey) this.#smallest.clear()
+    this.#sizedKey = sizedKey
     if (isSameSituation && revision === this.#judged.revision && !this.#hasSizedGroups) return
-    // A member that has returned may have the copies that fit nowhere.
-    if (!isSameSituation) this.#smallest.clear()
     const verdicts = isSameSituation ? this.#judged.verdicts : new WeakMap<PinGroup, readonly Verdict[]>()
     this.#judged = { situationKey, revision, verdicts }
     this.#groups = new Map()
@@ -99,9 +109,9 @@ export class RepairQueue {
     for (const group of all) {
       const ofAnySize = verdicts.get(group) ?? this.#verdictsOf(group)
       verdicts.set(group, ofAnySize)
-      const bytes = this.#smallest.bytesOf(group)
-      const found = bytes ? this.#verdictsOf(group, { bytes, having: group.allocations }) : ofAnySize
-      if (bytes) this.#hasSizedGroups = true
+      const size = this.#smallest.sizeOf(group)
+      const found = size ? this.#verdictsOf(group, { ...size, having: group.allocations }) : ofAnySize
+      if (size) this.#hasSizedGroups = true
       if (!needs.some(need => found.includes(need))) this.#cursors.delete(group)
       for (const verdict of found) if (!this.#groups.get(verdict)?.push(group)) this.#groups.set(verdict, [group])
     }
@@ -144,10 +154,11 @@ export class RepairQueue {
     const pages = counted.length > 0 ? [] : await this.#nextPages(need)
     const pins = await Array.fromAsync(pinsOf(this.#parts.pinset, [...counted, ...inTurns(pages)]))
     const [holders, sizes] = await Promise.all([this.askHolders(pins, options), this.#parts.measure(pins, { ...options, isStated: true })])
-    const sized = pins.map((pin, at) => ({ pin, bytes: sizes[at] ?? null }))
+    const stated = pins.map((pin, at) => ({ pin, bytes: sizes[at] ?? null }))
+    const sized: readonly SizedPin[] = need === 'filling' ? stated : await this.#withEstimates(stated, options)
     const tooLarge = await this.#tooLarge(sized, options)
     this.#noteSizes(pages, tooLarge)
-    for (const { pin, bytes } of sized) {
+    for (const { pin, bytes = null, missingBytes } of sized) {
       if (tooLarge.has(pin.cid)) continue
       const own = holders.filter(({ peer }) => pin.allocations.includes(peer))
       // A holder that does not answer may have a copy.
@@ -155,25 +166,43 @@ export class RepairQueue {
       if (sources === 0 && (need === 'last copy' || need === 'short')) continue
       const isDead = own.length > 0 && own.every(copies => copies.lackingCopy(pin)?.status === 'pin_error')
       const urgency = sources === 0 ? 'without source' : sources === 1 ? 'last copy' : 'short'
-      this.ready[need === 'filling' ? need : urgency].push({ cid: pin.cid, bytes, hasSource: sources > 0, isDead })
+      this.ready[need === 'filling' ? need : urgency].push({ cid: pin.cid, bytes, missingBytes, hasSource: sources > 0, isDead })
     }
   }
 
-  /** The sizes of the pins that no member has the room for, or a copy of. A small pin is not worth the search for one. */
-  async #tooLarge(pins: readonly SizedPin[], options: Abortable): Promise<ReadonlyMap<Cid, number>> {
-    const fits = ({ pin, bytes }: SizedPin, found: readonly PeerId[] = []): boolean =>
-      !bytes || this.needOf(pin, { bytes, having: [...pin.allocations, ...found] }) !== null
-    const misfits = pins.filter(sized => !fits(sized) && this.needOf(sized.pin) !== null)
-    const large = misfits.filter(({ bytes }) => (bytes ?? 0) > elastic.smallBytesMax)
-    const otherCopies = await this.#parts.relocator.findOtherCopies(large, options)
-    return new Map(misfits.filter(sized => !fits(sized, otherCopies.get(sized.pin.cid))).map(({ pin, bytes }) => [pin.cid, bytes ?? 0]))
+  /** A pin that fits nowhere by the size that it states may still fit on a member that has most of its blocks. */
+  async #withEstimates(pins: readonly SizedPin[], options: Abortable): Promise<readonly SizedPin[]> {
+    const { candidates } = this.#situation.rules
+    const takers = candidates.filter(one => canTake(one) && hasRoomFor(one, { bytes: estimatedShareMin * (one.totalBytes ?? 0) }))
+    const estimates = new Map<Cid, ReadonlyMap<PeerId, number>>()
+    const estimate = async ({ pin: { cid, allocations }, bytes }: SizedPin): Promise<void> => {
+      const others = takers.flatMap(({ id }) => (allocations.includes(id) ? [] : id))
+      estimates.set(cid, await this.#parts.estimateMissing({ cid, bytes: bytes ?? 0 }, others, options))
+    }
+    await inParallel(this.#misfits(pins), estimate)
+    return pins.map(sized => ({ ...sized, missingBytes: estimates.get(sized.pin.cid) }))
   }
 
-  /** A pin that can move counts with 0 bytes, so its group is read again. */
-  #noteSizes(pages: readonly GroupPage[], tooLarge: ReadonlyMap<Cid, number>): void {
+  /** The sizes of the pins that no member has the room for, or a copy of. A small pin is not worth the search for one. */
+  async #tooLarge(pins: readonly SizedPin[], options: Abortable): Promise<ReadonlyMap<Cid, CopySize>> {
+    const misfits = this.#misfits(pins)
+    const large = misfits.filter(({ bytes }) => (bytes ?? 0) > elastic.smallBytesMax)
+    const otherCopies = await this.#parts.relocator.findOtherCopies(large, options)
+    return new Map(this.#misfits(misfits, otherCopies).map(({ pin, ...size }) => [pin.cid, size]))
+  }
+
+  /** The pins that would move if they were smaller. */
+  #misfits(pins: readonly SizedPin[], otherCopies?: ReadonlyMap<Cid, readonly PeerId[]>): readonly SizedPin[] {
+    return pins.filter(({ pin, ...size }) => {
+      const having = [...pin.allocations, ...(otherCopies?.get(pin.cid) ?? [])]
+      return Boolean(size.bytes) && this.needOf(pin, { ...size, having }) === null && this.needOf(pin) !== null
+    })
+  }
+
+  #noteSizes(pages: readonly GroupPage[], tooLarge: ReadonlyMap<Cid, CopySize>): void {
     for (const { group, cids, ...position } of pages) {
-      this.#smallest.notePage(group, { ...position, bytes: Math.min(...cids.map(cid => tooLarge.get(cid) ?? 0)) })
-      if (this.#smallest.bytesOf(group)) this.#hasSizedGroups = true
+      this.#smallest.notePage(group, { ...position, sizes: cids.map(cid => tooLarge.get(cid)) })
+      if (this.#smallest.sizeOf(group)) this.#hasSizedGroups = true
     }
   }
 

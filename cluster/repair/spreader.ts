@@ -22,16 +22,16 @@ import { pinsOf } from '../copies/cid-pages.ts'
 import type { PeerCopies } from '../copies/view.ts'
 import type { Relocated, Relocator } from '../pins/relocator.ts'
 import { type Candidate, withoutHolders } from '../placement/allocator.ts'
-import { hasRoomFor } from '../placement/room.ts'
+import { afterFetching, hasRoomFor } from '../placement/room.ts'
 import { predatesMarks, type SpreadRules } from '../placement/spread-rules.ts'
 import type { SpreadReport } from '../reports/report.ts'
 import { GroupPass } from './group-pass.ts'
 import type { HolderReplacer } from './holder-replacer.ts'
-import type { Moves, MoveWeight } from './moves.ts'
+import { elastic, type Moves, type MoveWeight } from './moves.ts'
 import type { RepairQueue, RepairQueueParts } from './repair-queue.ts'
 
-export interface SpreaderParts extends Pick<RepairQueueParts, 'pinset' | 'measure'> {
-  readonly relocator: Pick<Relocator, 'agree'>
+export interface SpreaderParts extends Pick<RepairQueueParts, 'pinset' | 'measure' | 'space'> {
+  readonly relocator: Pick<Relocator, 'agree' | 'findOtherCopies'>
   readonly replacer: HolderReplacer
   /** A pin from before this time, in Unix milliseconds, may have been placed by hand without a mark. */
   readonly marksSince: () => number
@@ -53,6 +53,8 @@ interface SharedWithRepairs {
 
 interface Addition extends MoveWeight {
   readonly pin: Pin
+  /** The members that have its copy without being holders. They are looked for only if the pin fits nowhere else. */
+  readonly having: readonly PeerId[] | undefined
 }
 
 /** After this many failed attempts of a new holder, another one is tried if there is one. */
@@ -161,22 +163,25 @@ export class Spreader {
     const { complete = [], incomplete = [] } = Object.groupBy(movable, pin => (this.#hasCopies(pin, answers) ? 'complete' : 'incomplete'))
     for (const { cid } of incomplete) this.#improvable.skip(cid, 'incomplete')
     const sizes = await this.#parts.measure(complete, { ...options, isStated: true })
-    return complete.map((pin, at) => ({ pin, bytes: sizes[at] ?? null, hasSource: true, isSpreading: true }))
+    const sized = complete.map((pin, at) => ({ pin, bytes: sizes[at] ?? null }))
+    const large = sized.filter(({ bytes }) => (bytes ?? 0) > elastic.smallBytesMax)
+    const misfits = large.filter(({ pin, bytes }) => !this.#loop.rules().holderToAdd(pin, one => hasRoomFor(one, { bytes })))
+    const otherCopies = await this.#parts.relocator.findOtherCopies(misfits, options)
+    return sized.map(({ pin, bytes }) => ({ pin, bytes, having: otherCopies.get(pin.cid), hasSource: true, isSpreading: true }))
   }
 
   /** A pin that has changed since it was read is a conflict, and is left to the next pass. */
   async #addHolders({ signal }: Abortable): Promise<void> {
     const { admit, rules, moves, onMoved } = this.#loop
-    const { relocator, replacer } = this.#parts
+    const { relocator, replacer, space } = this.#parts
     const admitted = this.#additions.splice(0, await admit(this.#additions, { signal }))
     const changes: Relocated[] = []
-    const plannedBytes = new Map<PeerId, number>()
-    for (const { pin, bytes } of admitted) {
-      const withThisPin = (peer: PeerId): number => (plannedBytes.get(peer) ?? 0) + (bytes ?? 0)
-      const mayTake = (one: Candidate): boolean => hasRoomFor(one, { bytes: withThisPin(one.id) }) && !this.#isBackedOff(pin.cid, one.id)
-      const added = rules().holderToAdd(pin, mayTake)
+    let members = space.members()
+    for (const { pin, ...copy } of admitted) {
+      const withRoom = members.flatMap(one => (hasRoomFor(one, copy) ? one.id : []))
+      const added = rules().holderToAdd(pin, ({ id }) => withRoom.includes(id) && !this.#isBackedOff(pin.cid, id))
       if (added !== undefined) {
-        plannedBytes.set(added, withThisPin(added))
+        members = afterFetching(members, [added], copy)
         changes.push({ before: pin, after: { ...pin, allocations: [...pin.allocations, added] } })
       } else if (rules().verdictOf(pin) === 'improvable') this.#improvable.skip(pin.cid, 'no room')
     }

@@ -66,6 +66,14 @@ export function unavailabilityOf(member: MemberState): Unavailability | undefine
 }
 
 /**
+ * The member as it will be after its garbage collection. That ends by itself, so it only delays a copy: it refuses no pin, overrides no
+ * choice of holders, and changes no estimate and no verdict that pins cannot move.
+ */
+export function afterCollection<Member extends MemberState>(member: Member): Member {
+  return member.isCollecting || member.isKuboBlocked ? { ...member, isCollecting: false, isKuboBlocked: false } : member
+}
+
+/**
  * Whether calls reach the Kubo of a member: the member answers, and its Kubo passes the heartbeat. Such a Kubo can give blocks even if it
  * takes no copy. A member that has not reported yet is worth a call, so this alone is no evidence of a copy.
  */

@@ -5,6 +5,7 @@ import type { Cid, Pin } from '../../src/types.ts'
 import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
 import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
+import { serveMissingBytes } from '../copies/missing-bytes.ts'
 import { PinRecovery } from '../copies/pin-recovery.ts'
 import { Renewals } from '../copies/renewals.ts'
 import { PinStatuses } from '../copies/status.ts'
@@ -93,6 +94,7 @@ export function buildCopies(
     /** Begins to answer calls. */
     start() {
       serveLocalCopies({ rpc, pinset, tracker, kubo, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })
+      serveMissingBytes(rpc, kubo.differences)
       verifier.start()
       recovery.start()
       repositories.start()

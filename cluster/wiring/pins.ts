@@ -3,6 +3,7 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { nameOf } from '../../src/text/name-lists.ts'
 import type { Cid, IpfsPath, Pin } from '../../src/types.ts'
 import { CompleteHolders } from '../copies/complete-holders.ts'
+import { missingBytesAt } from '../copies/missing-bytes.ts'
 import { requireDecodable } from '../kubo/decodable.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
 import { expiryWorker } from '../pins/expiry.ts'
@@ -71,6 +72,7 @@ export function buildRepair(
         space: new ExpectedSpace(shared, { reportLagMs: settings.informerIntervalMs + settings.reportIntervalMs }),
         view: copies.view,
         measure: copies.measure,
+        estimateMissing: missingBytesAt(lower.network),
         rpc: lower.network,
         replacer: copies.replacer,
         nameOf: peer => nameOf(roster.peers, peer),

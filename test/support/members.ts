@@ -193,6 +193,7 @@ export class Members implements AsyncDisposable {
         space: new ExpectedSpace({ candidates, clock }, { reportLagMs: 0 }),
         replacer: new HolderReplacer({ pins, candidates, dutyOf: () => 'full', isRepinningEnabled: () => false, clock }),
         measure: async () => [],
+        estimateMissing: async () => new Map(),
         awayMs: () => 0,
         nameOf: String,
         isBalancing: () => false,

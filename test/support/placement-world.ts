@@ -118,6 +118,10 @@ export class PlacementWorld implements Disposable {
   fetchesMost = 0
   /** The size of a pin by itself. It is more than a Kubo needs for it if pins share blocks. */
   measuredBytes = pinBytes
+  /** What a member estimates that it lacks of a pin. */
+  missingBytes: (cid: Cid, peer: PeerId) => number = () => this.measuredBytes
+  /** The members that say that they collect garbage. */
+  readonly collecting = new Set<PeerId>()
   /** Whether reports name the limits of the Kubos, from which the thresholds of space follow. */
   hasLimits = false
   readonly violations: string[] = []
@@ -251,6 +255,7 @@ export class PlacementWorld implements Disposable {
         ipfsAddresses: [],
         freeBytes: kubo.isUp && !kubo.isFrozen ? Math.max(0, kubo.room - kubo.used) * pinBytes : null,
         ...(this.hasLimits && { maxBytes: kubo.room * pinBytes }),
+        ...(this.collecting.has(id) && { isCollecting: true }),
         tags: {},
         away: absences.own,
         wallMs: clock.wallMs(),
@@ -284,7 +289,7 @@ export class PlacementWorld implements Disposable {
           return tracker
         },
         lag: { isStalled: () => false },
-        gcGuard: () => ({ isCollecting: false, isBlockingPins: false }),
+        gcGuard: () => ({ isCollecting: this.collecting.has(id), isBlockingPins: false }),
         isInOtherSwarm: () => false,
         leavingHere: () => [],
         absences,
@@ -376,6 +381,7 @@ export class PlacementWorld implements Disposable {
     const repinner = new RepairLoop(
       {
         measure,
+        estimateMissing: async ({ cid }, peers) => new Map(peers.map(peer => [peer, this.missingBytes(cid, peer)])),
         pinset,
         replacer,
         relocator: new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState: () => {} }),

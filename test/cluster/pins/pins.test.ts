@@ -315,6 +315,28 @@ test('allocations of non-members and of leaving peers go to members, first to th
   assert.equal(agreed.pins.size, 0)
 })
 
+test('the pins of a removed peer go beyond the threshold at which moves stop only if no member is below it', async () => {
+  const agreed = new Agreed()
+  const holdersWith = async (roomy: string) => {
+    // The member with the most free bytes is also the fullest.
+    agreed.candidates = peers.map(({ id }) => ({
+      id,
+      isAlive: true,
+      freeBytes: id === roomy ? 100 : 4e9,
+      maxBytes: id === roomy ? 100 : 1e11
+    }))
+    agreed.touch(cid, { allocations: ['stranger' as PeerId], replicationMin: 2, replicationMax: 2 })
+    await Array.fromAsync(agreed.relocator.relocate([cid]))
+    return agreed.pins.get(cid)?.allocations ?? []
+  }
+  await agreed.verbs.pin(cid)
+  for (const { id } of peers) {
+    const holders = await holdersWith(id)
+    assert.ok(holders.length === 2 && holders.includes(id), holders.join())
+  }
+  assert.equal((await holdersWith('none')).length, 2)
+})
+
 test('a pin by update goes to living members, whatever holds its source', async () => {
   const agreed = new Agreed()
   const from = inline('from')

@@ -293,3 +293,13 @@ test('a pin on every peer gets its new maximum of holders, also if no copy is kn
   const candidates = [candidate(1), candidate(2, 0), { ...candidate(3), isLost: true }, { ...candidate(4), isDraining: true }]
   assert.deepEqual(allocate(placement({ replicationMin: 1, previousMax: -1, candidates })), [peer(1), peer(2)])
 })
+
+test('a peer that collects garbage is passed over, unless a client has chosen it', () => {
+  for (const isKuboBlocked of [false, true]) {
+    const candidates = [{ ...candidate(1), isCollecting: true, isKuboBlocked }, candidate(2)]
+    const one = { replicationMin: 1, replicationMax: 1, preferred: [peer(1)], candidates }
+    assert.deepEqual(allocate(placement(one)), [peer(2)])
+    assert.deepEqual(allocate(placement({ ...one, chosen: [peer(1)] })), [peer(1)])
+    assert.deepEqual(moveTo([peer(1)], [peer(2)], one), [peer(1)])
+  }
+})

@@ -1,6 +1,7 @@
 /** Repairs on disks that are short of space, in simulated time. Sizes are counted in pins of 1 MB. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { inline } from '../../support/cids.ts'
 import { pinBytes } from '../../support/placement-kubo.ts'
 import { type Member, PlacementWorld } from '../../support/placement-world.ts'
 
@@ -80,4 +81,60 @@ test('a member that has the copy already needs no room for it', async () => {
 
   const pin = (await world.pins()).find(one => one.cid === cid)
   assert.deepEqual([pin?.allocations, stuck()], [[first.id, second.id], 1])
+})
+
+// Evidence for: Space
+test('a new version moves to a member that has the blocks which it shares, also if the old one has only just moved there', async () => {
+  using cluster = await threeMembers(6)
+  const { world, first, second, away, stuck } = cluster
+  const versions = [...away.kubo.pins.keys()].filter(cid => !first.kubo.pins.has(cid))
+  // Each pin states all the room that there is, until `first` has one of the versions.
+  world.measuredBytes = 89.5 * pinBytes
+  second.kubo.room = 10_000
+  world.missingBytes = () => (versions.some(cid => first.kubo.hasCopy(cid)) ? pinBytes : world.measuredBytes)
+
+  world.kill(away)
+  await world.run(4 * minute)
+
+  assert.deepEqual([versions.map(cid => first.kubo.hasCopy(cid)), stuck(), await world.short()], [[true, true], undefined, 0])
+})
+
+test('a garbage collection changes nothing about which pins cannot move', async () => {
+  using cluster = await threeMembers(30)
+  const { world, first, second, away, stuck } = cluster
+  const stuckInEachSecond = async () => {
+    const counts = new Set<number | undefined>()
+    for (let seconds = 0; seconds < 20; seconds++) counts.add(await world.run(1_000).then(stuck))
+    return [...counts]
+  }
+  world.measuredBytes = 80 * pinBytes
+  second.kubo.room = 10_000
+  world.collecting.add(second.id)
+  world.kill(away)
+  await world.run(3 * minute)
+  assert.deepEqual([await stuckInEachSecond(), world.moves], [[10], 0], 'the pins that wait for the collection are not stuck')
+
+  world.collecting.add(first.id)
+  assert.deepEqual(await stuckInEachSecond(), [10])
+  world.collecting.clear()
+  assert.deepEqual([await stuckInEachSecond(), world.moves], [[10], 10])
+})
+
+test('a pin moves to its chosen peer if that has the copy already, although it states more than fits there', async () => {
+  using cluster = await threeMembers(0)
+  const { world, first, away } = cluster
+  const cid = inline('chosen')
+  world.measuredBytes = 200 * pinBytes
+  world.elsewhere.addContent(cid, { isPinned: true })
+  away.kubo.addContent(cid, { isPinned: true })
+  away.foreign.add(cid)
+  world.kill(away)
+  await world.run(10_000)
+  const [pin] = await Promise.all([first.life?.pins.pin(cid, { userAllocations: [away.id] }), world.run(10_000)])
+  assert.notDeepEqual(pin?.allocations, [away.id])
+
+  await world.start(away)
+  await world.run(4 * minute)
+
+  assert.deepEqual((await world.pins())[0]?.allocations, [away.id])
 })
