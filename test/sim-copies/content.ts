@@ -43,6 +43,12 @@ export const prefetched = {
 /** Files that are first pinned while a member is sick. */
 export const lateFiles: readonly Block[] = Array.from({ length: 18 }, (_, number) => file(`late-${number}`, [raw(`late-leaf-${number}`)]))
 
+/** Files for small disks. Their roots are padded, so that they state about what they take in a repository. */
+export const sizedFiles: readonly Block[] = Array.from({ length: 70 }, (_, number) => {
+  const leaves = Array.from({ length: 1 + (number % 2) }, (_, leaf) => raw(`sized-leaf-${number}-${leaf}`))
+  return file(`sized-${number}`, leaves, new Uint8Array(920))
+})
+
 /** The file whose bytes change on disk. */
 export const rottingFile: Block = file(
   'rotting',
@@ -57,6 +63,7 @@ export const contents: readonly Block[] = [
   ...files,
   ...smallFiles,
   ...lateFiles,
+  ...sizedFiles,
   rottingFile,
   ...versions,
   ...Object.values(prefetched).flat()
@@ -93,8 +100,8 @@ function raw(name: string, bytes = 1_000): Block {
   return block(name, rawCodec, Buffer.from(name.padEnd(bytes, '.')), [])
 }
 
-function file(name: string, links: readonly Block[]): Block {
-  const Data = new UnixFS({ type: 'file', blockSizes: links.map(({ bytes }) => BigInt(bytes.length)) }).marshal()
+function file(name: string, links: readonly Block[], data?: Uint8Array): Block {
+  const Data = new UnixFS({ type: 'file', ...(data && { data }), blockSizes: links.map(({ bytes }) => BigInt(bytes.length)) }).marshal()
   const Links = links.map(({ cid, bytes }) => ({ Hash: CID.parse(cid), Name: '', Tsize: bytes.length }))
   return block(name, dagPb.code, dagPb.encode(dagPb.prepare({ Data, Links })), links)
 }

@@ -544,6 +544,20 @@ export const mutations: readonly Mutation[] = [
     file: 'kubo/copy-checker',
     line: "found.kind === 'damaged'",
     wrong: 'false'
+  },
+  {
+    name: 'collects-an-upload-before-its-pin',
+    file: 'features/auto-gc/pause-watch',
+    line: 'uploads.lastMs',
+    wrong: 'undefined',
+    profile: 'space'
+  },
+  {
+    name: 'repairs-until-the-disks-are-full',
+    file: 'placement/room',
+    line: '(roomUntil(stopsAt, member) ?? 0) > bytesAt(member.id, copy)',
+    wrong: 'true',
+    profile: 'space'
   }
 ]
 

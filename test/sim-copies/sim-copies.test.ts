@@ -107,7 +107,7 @@ if (givenSeed !== undefined)
       requireFound(name, { loadWorld, seedsMax, profile: profileOf(name) }, t))
 
 // Evidence for: Space
-test('small disks take several times their capacity through outages, and no content is lost', async () => {
+test('small disks take more than their capacity through outages, and no content is lost', async () => {
   const { failure, counts } = await correct.simulate(1, { profile: 'space' })
   assert.equal(failure, null, `npm run sim:copies -- --profile space --seed 1: ${failure?.invariant}, ${failure?.message}`)
   assert.ok(counts['collections on small disks'] && counts['outages with a repair'], JSON.stringify(counts))

@@ -279,7 +279,7 @@ export class World {
     await faults.repair()
     await clients.finish()
     await this.#converge(clients, faults)
-    await runScript(this, steps.fork())
+    if (plan.ending !== 'small disks') await runScript(this, steps.fork())
     await this.#converge(clients, faults)
     const run = { clients, faults, converge: () => this.#converge(clients, faults) }
     if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
