@@ -7,6 +7,7 @@ const benchmarks: Readonly<Record<string, string>> = {
   backup: 'a backup, beside ipfs dag export',
   'backup-get': 'files from a backup, beside restic',
   'block-index': 'the index of a million blocks',
+  collection: 'a garbage collection among a million blocks, and what clients notice',
   continents: 'ten distant members: their copies, and the loss of their leader',
   copies: 'copies between near and distant Kubos',
   'dead-cids': 'an import with dead CIDs among its pins',
