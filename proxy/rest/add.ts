@@ -62,7 +62,7 @@ export function addUploads(
         const version = base && (await BaseVersion.open({ api: caller.api, blocks: api }, base.label, base.number, { signal }))
         const limit = await caller.beginUpload?.({ isDeploy: pin?.staging !== undefined, signal })
         const token = callers.hasToken(body) ? tokenIn(body.headers.authorization) : undefined
-        const upload: Upload = call => relay.upload(call, { query, token })
+        const upload: Upload = call => relay.run(call, { query, token })
         const call = { options, body, type, signal, limit, caller }
         const answered = answer(reply, version ? uploadDelta(upload, call, version) : upload(call), options)
         running.add(answered)

@@ -72,7 +72,7 @@ export class UploadRelay implements AsyncDisposable {
   }
 
   /** As `upload`. Blocks without a pin, and files that Kubo only refers to, are of use in this peer's Kubo alone. */
-  async *upload(call: UploadCall, request: RelayedRequest): AsyncGenerator<Added, void, undefined> {
+  async *run(call: UploadCall, request: RelayedRequest): AsyncGenerator<Added, void, undefined> {
     const { options, caller, body, signal } = call
     const isRelayable = options.pin !== null && options.kubo.get('nocopy') !== 'true'
     using accepted = isRelayable && this.#parts.uploads.isCollecting() ? await this.#findMember(call, request) : undefined
