@@ -68,13 +68,16 @@ class SmallDisks {
 
   /** The others lack the room for its copies. The repair must leave their last room to clients. */
   async loseLargestMember(): Promise<void> {
-    const { members, kubos, clock, plan } = this.#world
+    const { members, clock, plan } = this.#world
     while (this.#liveShare < 0.68) await this.#pinNew()
     const largest = members.reduce((one, other) => (other.kubo.blocksMax > one.kubo.blocksMax ? other : one))
     await outage(this.#world, largest, async () => {
-      await clock.sleep(3 * plan.repinDelayMs)
-      const full = kubos.find(({ blocks, storageMaxBytes }) => 1_000 * blocks.size >= 0.99 * storageMaxBytes)
-      if (full) this.#world.fail(invariant, `the repair has filled ${full.id} with ${full.blocks.size} blocks`)
+      // The pins of clients may fill a member, and the last of them has its holders before the repair begins.
+      await clock.sleep(plan.repinDelayMs / 2)
+      const notFull = members.filter(member => shareOf(member) < 0.99)
+      await clock.sleep(2.5 * plan.repinDelayMs)
+      const { kubo } = notFull.find(member => shareOf(member) >= 0.99) ?? {}
+      if (kubo) this.#world.fail(invariant, `the repair has filled ${kubo.id} with ${kubo.blocks.size} blocks`)
     })
     await this.#requireEndOfMoves()
     await this.#pinNew()
