@@ -45,7 +45,10 @@ export function blockedCollection({ id, name }: PeerHealth, report: Report, mome
   const [pause] = [...operatorPause(moment.decision, moment.nowMs), ...reportedPauses(report, moment)]
   const what = `${name}: its Kubo is running out of space`
   if (pause !== undefined) {
-    const advice = ['If no content without a pin is needed any more, run "flotilla ipfs gc"', 'To lift the pause, run "flotilla ipfs gc resume"']
+    const advice = [
+      'If no content without a pin is needed any more, run "flotilla ipfs gc"',
+      'To lift the pause, run "flotilla ipfs gc resume"'
+    ]
     return [detected('auto-gc-blocked', ofPeer(id, 'act'), `${what}, and collects no garbage, because ${pause.reason}`, ...advice)]
   }
   if (section.failure === undefined) return []
