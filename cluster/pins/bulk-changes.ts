@@ -10,12 +10,13 @@ import type { OfOwner, Scoped, Signed } from '../../src/api/call-options.ts'
 import { ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
-import type { ChangeOutcome, Cid, Pin, WishedChange } from '../../src/types.ts'
+import type { ChangeOutcome, Cid, WishedChange } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
-import { encodeOperation, type PinOperation, type SingleChange, type SingleOutcome, usesTrash } from '../state/operations.ts'
+import { encodeOperation, type PinOperation, type SingleChange, type SingleOutcome } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { type CallPart, callChangesMax, hashBytes, isMarkedDone } from '../state/tables/calls.ts'
 import type { Quota } from '../state/tables/tokens.ts'
+import { entryMax, inEntries, isFull } from './entries.ts'
 import { hasQuota } from './pin-hooks.ts'
 import { attemptsFor, type Pins, type PinsParts, type Prepared } from './pins.ts'
 
@@ -43,9 +44,6 @@ export interface BulkOutcome<Item> {
   readonly outcome: ChangeOutcome
 }
 
-/** Changes in one log entry. They fit into one transaction of etcd, or into two if each also writes a row of the trash. */
-const entryMax = 124
-const entryBytesMax = 192 << 10
 const entriesMax = 16
 /** A proposal to an overloaded leader is retried for this long. */
 const retryForMs = 60_000
@@ -297,45 +295,6 @@ export async function agreeSeveral(
   return result.outcomes
 }
 
-function isFull(error: unknown): boolean {
-  return isFault(error, 'overloaded') && error.fault.isFull === true
-}
-
 function idempotencyKeyReused(): ClusterError {
   return new ClusterError({ code: 'refused' }, 'this idempotency key belongs to a call with other changes: use a new key for each call')
-}
-
-/** Parts that are small enough for one entry. */
-export function* inEntries<T extends Pick<Prepared, 'operation' | 'before'>>(
-  prepared: readonly T[],
-  { changesMax = entryMax, rowsMax = Number.POSITIVE_INFINITY } = {}
-): Iterable<readonly T[]> {
-  let entry: T[] = []
-  let bytes = 0
-  let rows = 0
-  for (const one of prepared) {
-    const { operation, before } = one
-    // The row of the trash has at most the whole pin.
-    const size =
-      (operation.type === 'pin' ? approximateBytes(operation.pin) : 0) + (before && operation.removal ? approximateBytes(before) : 0)
-    const weight = usesTrash(operation) ? 2 : 1
-    if (entry.length > 0 && (bytes + size > entryBytesMax || entry.length === changesMax || rows + weight > rowsMax)) {
-      yield entry
-      entry = []
-      bytes = 0
-      rows = 0
-    }
-    entry.push(one)
-    bytes += size
-    rows += weight
-  }
-  if (entry.length > 0) yield entry
-}
-
-/** The approximate size of its record. */
-export function approximateBytes({ name, allocations, metadata, origins }: Pin): number {
-  let bytes = 100 + Buffer.byteLength(name)
-  for (const text of [...allocations, ...origins]) bytes += 3 + text.length
-  for (const key in metadata) bytes += 6 + Buffer.byteLength(key) + Buffer.byteLength(metadata[key] ?? '')
-  return bytes
 }

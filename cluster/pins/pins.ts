@@ -32,7 +32,9 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/tables/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
+import type { EntryLimits } from './entries.ts'
 import { placed, withHolders } from './holders.ts'
+import { agreeInOrder, type Change, type Decision, type OrderedEntryParts, type Outcome } from './ordered-entry.ts'
 import { inheritedChoice, keepingOperatorChoice, withChoice } from './peer-choice.ts'
 import type { Addition, DenialHook, PinHooks, RemovalCause } from './pin-hooks.ts'
 import {
@@ -68,7 +70,7 @@ export interface PinsParts {
   readonly candidates: () => readonly Candidate[]
   /** See `CompleteHolders.of`. */
   readonly completeHolders: (pin: Pin) => Promise<readonly PeerId[]>
-  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
+  readonly tracker: Pick<Tracker, 'adopt' | 'owns' | 'unadopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly uploads: {
     /** See `kubo/decodable.ts`. */
     requireDecodable(cid: Cid, options: Abortable): Promise<void>
@@ -86,6 +88,7 @@ export interface PinsParts {
   readonly isUnder: IsUnder
   /** This is a function because the features are built after `Pins`. */
   readonly hooks: () => PinHooks
+  readonly entryLimits: () => EntryLimits
 }
 
 /** A change that is ready to be proposed. */
@@ -113,6 +116,7 @@ const expiredMax = 200
 export class Pins {
   readonly #parts: PinsParts
   readonly #settings: PinsSettings
+  readonly #entryParts: OrderedEntryParts
   /** After a conflict, changes of one pin through this peer wait for each other, because all but one would be conflicts again. */
   readonly #locks = new Mutexes<Cid>()
   /** What an operation without a row in the trash removes, for the event that follows once it is agreed. */
@@ -123,6 +127,12 @@ export class Pins {
   constructor(parts: PinsParts, settings: PinsSettings) {
     this.#parts = parts
     this.#settings = settings
+    this.#entryParts = {
+      agree: (operation, options) => this.agree(operation, options),
+      readBarrier: options => parts.consensus.readBarrier(options),
+      hooks: parts.hooks,
+      entryLimits: parts.entryLimits
+    }
   }
 
   async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
@@ -130,8 +140,19 @@ export class Pins {
     const { tracker, uploads } = this.#parts
     tracker.skipProvide(cid, options.isQuiet ?? false)
     if (!options.isUploaded) return this.#pin(cid, options)
+    const { turn } = options
+    const retained = tracker.retain(cid)
+    let isAdoptedAhead = false
+    const settle = async (isLeftToKubo: boolean) => {
+      {
+        using _retained = retained
+        if (isLeftToKubo && isAdoptedAhead && (await this.#parts.pinset.get(cid)) === undefined) await tracker.unadopt(cid)
+      }
+      // Other peers may have to hold the pin, or none: then this peer removes its copy.
+      await tracker.reconcile(cid)
+    }
     try {
-      using _retained = tracker.retain(cid)
+      isAdoptedAhead = turn?.isFirst === false && !(await tracker.owns(cid))
       const isPinned = await tracker.adopt(cid, options.name, options.uploadBegan)
       // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
       if (!isPinned && options.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: options.name ?? '' }, options)
@@ -141,18 +162,19 @@ export class Pins {
       if (options.scope && pin.replaced) await this.#parts.hooks().quotas.repeated(options.scope, cid)
       return pin
     } finally {
-      // Other peers may have to hold the pin, or none: then this peer removes its copy.
-      await tracker.reconcile(cid)
+      // While an earlier root of the call may fail, this one may be rolled back, so Kubo has to keep its pin.
+      if (turn?.isFirst === false) turn.defer(settle)
+      else await settle(false)
     }
   }
 
   async #pin(cid: Cid, call: PinCall): Promise<AgreedPin> {
-    const { scope, signal } = call
+    const { scope, signal, turn } = call
     this.#parts.requireState()
     if (call.expireInMs !== undefined || call.expireAt) await this.#parts.time.awaitClocks({ signal })
     // The size is looked up once for all attempts, because Kubo may take seconds.
     const size = scope === undefined || call.version === -1 ? null : await this.#sizeOf(cid, call)
-    return this.#change<AgreedPin>(cid, { scope, signal }, async before => {
+    return this.#change<AgreedPin>(cid, { scope, signal, turn, isRemoval: false }, async before => {
       const prepared = await this.#preparePin(cid, call, { before, size })
       const { operation } = prepared
       const answer = (version: number) => {
@@ -204,7 +226,8 @@ export class Pins {
   }
 
   #unpin(cid: Cid, call: UnpinCall): Promise<Pin> {
-    return this.#change(cid, call, async present => {
+    const { scope, signal, turn } = call
+    return this.#change(cid, { scope, signal, turn, isRemoval: true }, async present => {
       const edit = this.#unpinned(cid, present, call)
       await this.#parts.time.awaitClocks(call)
       const before = present as Pin // there is one, or `unpinned` throws
@@ -215,7 +238,7 @@ export class Pins {
         if (call.scope === undefined) return withRequests(before, gone)
         return { ...withRequests(before, asSeen(gone, call.scope.prefix, this.#parts.isUnder)), pinUpdate: null }
       }
-      return { operation: this.#removal(before, edit, { reason: 'removed', author: call.author }), answer }
+      return { operation: this.#removal(before, edit, { reason: 'removed', author: call.author }), before, answer }
     })
   }
 
@@ -337,10 +360,10 @@ export class Pins {
 
   /** @param holdersOf is called again if the pin was changed meanwhile. `undefined` leaves it as it is @returns whether it was changed */
   setHolders(cid: Cid, holdersOf: (pin: Pin) => readonly PeerId[] | undefined, { signal }: Abortable): Promise<boolean> {
-    return this.#change<boolean>(cid, { signal }, async before => {
+    return this.#change<boolean>(cid, { signal, turn: undefined, isRemoval: false }, async before => {
       const allocations = before && holdersOf(before)
-      if (before === undefined || allocations === undefined) return unchanged
-      return { operation: { type: 'pin', pin: withHolders(before, allocations), basedOn: before.version }, answer: () => true }
+      if (before === undefined || allocations === undefined) return { operation: null, before, answer: () => false }
+      return { operation: { type: 'pin', pin: withHolders(before, allocations), basedOn: before.version }, before, answer: () => true }
     })
   }
 
@@ -377,26 +400,45 @@ export class Pins {
   /** Reads the pin, decides, and has the change agreed. If the pin was changed in between, starts again. */
   async #change<Answer>(
     cid: Cid,
-    { scope, signal }: Scoped & Abortable,
+    call: Omit<Change<Answer>, 'decide'>,
     decide: (before: Pin | undefined) => Promise<Decision<Answer>>
   ): Promise<Answer> {
-    const { pinset, hooks, requireState } = this.#parts
+    const { pinset, requireState } = this.#parts
+    const { turn, signal } = call
     requireState()
     using locks = new DisposableStack()
+    let isLocked = false
+    /** The answer of a removal that can no longer fail as "not pinned", because the removals behind it are agreed. */
+    let overtaken: (() => Answer) | undefined
     for (let attempt = 1; ; attempt++) {
-      if (attempt === 2) locks.use(await this.#locks.lock(cid, { signal }))
-      const before = await pinset.get(cid)
-      const { operation, answer, addition, onChecked } = await decide(before)
-      if (operation === null) return answer(before?.version ?? 0)
-      using permit = scope && addition && (await hooks().quotas.enter(scope, [addition], { signal }))
-      if (permit?.refusals[0]) throw permit.refusals[0]
-      if (attempt === 1) onChecked?.()
-      const guarded = operation.type === 'pin' && permit?.quota ? { ...operation, quota: permit.quota } : operation
-      const { index, result } = await this.agree(guarded, { signal })
-      if (result.status === 'done') return answer(index)
-      if (attempt >= attemptsFor({ before, addition }))
+      const outcome = await this.#attempt({
+        ...call,
+        decide: async () => {
+          const decision = await decide(await pinset.get(cid))
+          return attempt === 1 ? decision : { ...decision, onChecked: undefined }
+        }
+      })
+      if (outcome.status === 'failed') {
+        if (overtaken && isFault(outcome.error, 'not_pinned')) return overtaken()
+        throw outcome.error
+      }
+      const { status, decision, index } = outcome
+      if (status === 'done') return decision.answer(index)
+      if (status === 'overtaken' && call.isRemoval) overtaken = () => decision.answer(index)
+      if (attempt >= attemptsFor(decision))
         throw new ClusterError({ code: 'conflict' }, `pin ${cid} was changed by others ${attempt} times while this change was tried`)
+      // A batch is tried again as a whole, once. Only the first root of a call takes a lock, or two calls could wait for each other.
+      if (isLocked || (attempt === 1 && turn?.isFirst === false)) continue
+      await turn?.whenFirst()
+      locks.use(await this.#locks.lock(cid, { signal }))
+      isLocked = true
     }
+  }
+
+  /** A change without a turn is a batch of its own. */
+  async #attempt<Answer>(change: Change<Answer>): Promise<Outcome<Answer>> {
+    const agree = (changes: readonly Change<Answer>[]) => agreeInOrder(this.#entryParts, changes)
+    return change.turn ? change.turn.join(change, agree) : ((await agree([change]))[0] as Outcome<Answer>) // the first has one
   }
 
   #resolve(target: Cid | IpfsPath, { signal }: Abortable): Promise<Cid> | Cid {
@@ -417,7 +459,7 @@ export class Pins {
   }
 
   /** The size that counts for a quota. It is looked up only for content that the owner does not have yet. @param earlier the estimate of a removed request */
-  async #sizeOf(cid: Cid, { scope, signal, ...call }: PinCall, earlier?: number): Promise<number | null> {
+  async #sizeOf(cid: Cid, { scope, signal, turn, ...call }: PinCall, earlier?: number): Promise<number | null> {
     const { pinset, hooks } = this.#parts
     if (scope === undefined || scope.bytesMax === null) return null
     const pin = await pinset.get(cid)
@@ -426,7 +468,13 @@ export class Pins {
     const mode = pin?.mode === 'recursive' ? pin.mode : (asked ?? (isOwn && call.existing === 'renew' ? pin.mode : 'recursive'))
     // Kubo would fetch the root to measure it.
     await requireAllowed(hooks().denials, { cid, mode }, call)
-    return isOwn && mode === pin.mode ? null : hooks().quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
+    if (isOwn && mode === pin.mode) return null
+    const estimate = () => hooks().quotas.sizeOf(scope, { cid, mode }, { earlier, signal })
+    const size = await estimate()
+    if (size !== null || turn?.isFirst !== false) return size
+    // A pin of unknown size counts only once it is fetched, so a whole batch of them would pass the quota.
+    await turn.whenFirst()
+    return estimate()
   }
 
   async #preparePin(
@@ -558,18 +606,6 @@ interface Composition extends Pick<PinContext, 'before' | 'source'> {
   readonly inherited: PeerChoice | undefined
   readonly complete: readonly PeerId[] | undefined
 }
-
-interface Decision<Answer> {
-  /** `null` if the pin needs no change. */
-  readonly operation: PinOperation | null
-  readonly addition?: Addition | undefined
-  /** Called when only the agreement is left. */
-  readonly onChecked?: () => void
-  /** The result for the caller, once the operation was applied at `index`. */
-  readonly answer: (index: number) => Answer
-}
-
-const unchanged: Decision<boolean> = { operation: null, answer: () => false }
 
 const newPin: Omit<Pin, 'cid' | 'mode' | 'maxDepth'> = {
   type: 'pin',

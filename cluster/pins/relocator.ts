@@ -8,7 +8,8 @@ import { asPresent, type Candidate, canTake, placementOf, relocate } from '../pl
 import { afterFetching, asTargets, type CopySize, hasRoomFor } from '../placement/room.ts'
 import type { PinOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { agreeSeveral, inEntries } from './bulk-changes.ts'
+import { agreeSeveral } from './bulk-changes.ts'
+import { inEntries } from './entries.ts'
 import { withHolders } from './holders.ts'
 import type { Pins } from './pins.ts'
 

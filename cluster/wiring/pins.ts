@@ -6,6 +6,7 @@ import { CompleteHolders } from '../copies/complete-holders.ts'
 import { missingBytesAt } from '../copies/missing-bytes.ts'
 import { requireDecodable } from '../kubo/decodable.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
+import { entryMax } from '../pins/entries.ts'
 import { expiryWorker } from '../pins/expiry.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
@@ -39,8 +40,10 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
     receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
     offer: (pin: Pin, before: Pin | undefined) => later.parts.pipelines.smallUploads.offer(pin, before)
   }
-  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker }, settings.pins)
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
+  // A quota for several changes belongs to the capability `trash`.
+  const entryLimits = () => ({ changesMax: capabilities.has('changes') && capabilities.has('trash') ? entryMax : 1, rowsMax })
+  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker, entryLimits }, settings.pins)
   const defaults = liveFactors(settings)
   const canBatch = () => capabilities.has('changes')
   const changes = new BulkChanges({ ...shared, pins, capabilities, isLeader, rowsMax })

@@ -10,6 +10,9 @@ import { stagingKey } from '../../src/api/names.ts'
 import type { UploadApi, UploadPermit } from '../../src/api/upload-pipeline.ts'
 import { type ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
+import { sideBySide } from '../../src/runtime/root-window.ts'
+import type { RootTurn } from '../../src/runtime/turn.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import { storedButNotPinned } from '../../src/text/stored-upload.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
@@ -19,6 +22,7 @@ import { ArchiveForm } from '../kubo/archives/archive-form.ts'
 import { archiveRoots } from '../kubo/archives/archive-roots.ts'
 import { canFinish, findMissingBlock, restorePins } from '../kubo/archives/missing-block.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
+import { rollBack as rollBackPin } from '../kubo/commands/roll-back.ts'
 import { readLeafFormat } from '../kubo/failover/import-settings.ts'
 import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
 import { UploadTap } from '../kubo/pipeline/upload-tap.ts'
@@ -72,6 +76,8 @@ type UploadStep = { readonly line: Added } | { readonly root: Root }
 const sizeTimeoutMs = 2_000
 /** How long Kubo may work on an upload whose client has left. Enough to walk some ten million blocks. */
 const finishTimeoutMs = 600_000
+/** Pins of a failed upload that are removed at a time. */
+const rollbacksMax = 64
 /** Paths of a deploy that are remembered, and their length. Denied files beyond these are found once the pin is indexed. */
 const uploadedPathsMax = 100_000
 const uploadedPathLengthMax = 300
@@ -97,14 +103,23 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
     }
     if (roots.length === 0) throw invalid('the form has nothing to add: expected at least one file')
     const paths = roots.length === 1 && uploadedPaths.size > 0 && { uploadedPaths }
-    for (const { cid } of options.pin === null ? [] : roots) {
-      signal.throwIfAborted()
+    const run = ({ cid }: Root, turn: RootTurn): Promise<AgreedPin> => {
+      turn.signal.throwIfAborted()
       storage.tap?.onRoot(cid)
+      const staging = options.pin?.staging
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
-      const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, signal: parts.closing })
-      const canBePinnedAlone = roots.length === 1 && !options.pin?.staging
-      pins.push(await pinning.catch(error => Promise.reject(canBePinnedAlone ? storedButNotPinned(error, cid) : error)))
+      const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, turn, signal: parts.closing })
+      turn.onDrop(() =>
+        staging
+          ? pinning.then(
+              pin => removePin(parts, pin, staging),
+              () => {}
+            )
+          : rollBackPin(parts.api, pinning, { stop: parts.closing })
+      )
+      return pinning.catch(error => Promise.reject(roots.length === 1 && !staging ? storedButNotPinned(error, cid) : error))
     }
+    if (options.pin !== null) for await (const pin of sideBySide({ items: () => roots, run, signal })) pins.push(pin)
     signal.throwIfAborted()
     isDone = true
     const size = options.command === 'add' ? {} : await sizeOf(parts.kubo, roots)
@@ -365,17 +380,13 @@ async function sizeOf(kubo: Upstream, roots: readonly Root[]): Promise<Pick<Adde
 
 /** Removes the pins that this upload made, and has Kubo remove its own pins of the other roots. Pins that existed before stay. */
 async function rollBack(
-  { api, log }: UploadParts,
+  parts: UploadParts,
   roots: readonly Root[],
   pins: readonly AgreedPin[],
   { staging, name, uploadBegan }: Pick<PinCall, 'staging' | 'name' | 'uploadBegan'>
 ): Promise<void> {
-  for (const { cid, version, timestamp, replaced } of pins) {
-    if (replaced !== null && !staging) continue
-    await api
-      .unpin(cid, staging ? { request: stagingKey(staging.id) } : { version, seenCreated: timestamp, isRollback: true })
-      .catch(error => log.warn({ cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))
-  }
+  const { api, log } = parts
+  await inParallel(pins, pin => removePin(parts, pin, staging), { concurrency: rollbacksMax })
   for (const { cid } of roots.slice(pins.length)) {
     // No pin has this version, so the cluster changes nothing. The peer then removes Kubo's pin of an upload that is not kept.
     // It needs the name to recognise a pin of its own that the upload has renamed.
@@ -383,4 +394,13 @@ async function rollBack(
       if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
     })
   }
+}
+
+/** Never rejects. A pin that existed before stays. */
+async function removePin({ api, log }: UploadParts, pin: AgreedPin, staging: PinCall['staging']): Promise<void> {
+  const { cid, version, timestamp, replaced } = pin
+  if (replaced !== null && !staging) return
+  await api
+    .unpin(cid, staging ? { request: stagingKey(staging.id) } : { version, seenCreated: timestamp, isRollback: true })
+    .catch(error => log.warn({ cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))
 }

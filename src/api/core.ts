@@ -3,6 +3,7 @@
 import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../blocks/types.ts'
 import type { Requested, RequestFilter } from '../pin-requests.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
+import type { Turn } from '../runtime/turn.ts'
 import type {
   ActivitySlot,
   Author,
@@ -344,6 +345,8 @@ export interface RequestCall {
   readonly version?: number | undefined
   /** With `version`: a pin that others want too may have another version, if the request still has this time. Not available over HTTP. */
   readonly seenCreated?: number | undefined
+  /** Makes the change one of several roots of a call, which are agreed in batches. Not available over HTTP. */
+  readonly turn?: Turn | undefined
 }
 
 export interface UnpinCall extends RequestCall, OfOwner, Signed {

@@ -23,11 +23,21 @@ export function trashHook(removals: Removals, onUntrashed: TrashHook['onUntrashe
   return { removalOf: (...call) => removals.of(...call), onUntrashed }
 }
 
+export const entryLimits: PinsParts['entryLimits'] = () => ({ changesMax: 124, rowsMax: 124 })
+
 /** A cluster without tokens, deny rules, names or a trash. */
-export const withoutFeatures = { hooks: pinHooks(), prefixOf: () => undefined, isUnder: () => false, completeHolders: async () => [] }
+export const withoutFeatures = {
+  hooks: pinHooks(),
+  prefixOf: () => undefined,
+  isUnder: () => false,
+  completeHolders: async () => [],
+  entryLimits
+}
 
 export const idleTracker: PinsParts['tracker'] = {
   adopt: async () => true,
+  owns: async () => false,
+  unadopt: async () => {},
   reconcile: async () => {},
   keep: async () => {},
   skipProvide() {},

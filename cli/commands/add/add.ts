@@ -1,6 +1,7 @@
 /** `flotilla add`: sends files and folders to the Kubo of the answering peer, and pins them in the cluster. */
 
 import { addedFileJson } from '../../../src/api/json/add.ts'
+import { sideBySide } from '../../../src/runtime/root-window.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
 import type { Pin } from '../../../src/types.ts'
@@ -13,6 +14,8 @@ import { UploadForm } from './upload-form.ts'
 
 /** Interval of the progress display. */
 const progressMs = 200
+/** Waits for copies at a time. Each takes a connection. */
+const waitsMax = 32
 
 export const addCommand = command({
   builder: parser =>
@@ -79,12 +82,16 @@ export const addCommand = command({
     // After the list of files, which would scroll it out of sight.
     if (form.hiddenLeftOut > 0) noteLine(`${counted(form.hiddenLeftOut, 'hidden name')} left out: --hidden adds them`)
     for (const pin of pinned) warnIfNotAllocated(pin, asked)
-    for (const { cid } of wait ? pinned : []) {
-      const copies = await waitForCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet }).catch(error =>
-        Promise.reject(pinnedButNotCopied(error, cid))
-      )
-      if (!isQuiet) printLine(`${cid}  pinned by ${counted(copies.pinned, 'peer')}`)
-    }
+    const waits = sideBySide({
+      items: () => (wait ? pinned : []),
+      run: ({ cid }, turn) =>
+        waitForCopies(client, { cid }, { waitFor: wait ?? 'min', isQuiet, turn }).then(
+          copies => `${cid}  pinned by ${counted(copies.pinned, 'peer')}`,
+          error => Promise.reject(pinnedButNotCopied(error, cid))
+        ),
+      rootsMax: waitsMax
+    })
+    for await (const text of waits) if (!isQuiet) printLine(text)
     if (options.quieter && !options.json) printLine(pinned.at(-1)?.cid)
   }
 })

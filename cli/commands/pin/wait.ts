@@ -3,6 +3,7 @@ import { type CopyLevel, copyLevels, followOptionsOf } from '../../../src/api/co
 import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import type { RootTurn } from '../../../src/runtime/turn.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Pin, PinOptions, PinProgress } from '../../../src/types.ts'
 import { noteLine, ProgressLines, printJson, printLine } from '../../output.ts'
@@ -52,19 +53,19 @@ export async function waitAndPrint(
 }
 
 /**
- * Waits for the copies. Unless `isQuiet`, it shows their progress.
+ * Waits for the copies. Unless `isQuiet`, it shows their progress: among several roots, once this one is first.
  * @throws ClusterError as `ClusterApi.follow`
  */
 export async function waitForCopies(
   client: FlotillaClient,
   { cid }: Pick<Pin, 'cid'>,
-  { waitFor, isQuiet }: { waitFor: WaitChoice; isQuiet: boolean }
+  { waitFor, isQuiet, turn }: { waitFor: WaitChoice; isQuiet: boolean; turn?: Pick<RootTurn, 'isFirst' | 'signal'> }
 ): Promise<PinProgress> {
   using display = new CopiesDisplay()
   let last: PinProgress | undefined
-  for await (const progress of client.follow(cid, waitFor === 'default' ? {} : followOptionsOf(waitFor))) {
+  for await (const progress of client.follow(cid, { ...(waitFor !== 'default' && followOptionsOf(waitFor)), signal: turn?.signal })) {
     last = progress
-    if (!isQuiet) display.show(progress)
+    if (!isQuiet && turn?.isFirst !== false) display.show(progress)
   }
   if (!last?.done)
     throw new ClusterError({ code: 'outcome_unknown' }, 'the peer no longer reports the progress; the pin continues: see flotilla status')

@@ -67,13 +67,14 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
     roots.delete(cid)
     parts.tap?.onRoot(cid)
   }
+  const leavesPinsToKubo = () => !releasesRoots(upload, parts)
   const endBody = () => {
     sent.cutOff?.()
     return sent.isWhole || sent.cutOff !== undefined
   }
   const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine })
   try {
-    await sendAnswer(upload, { ...parts, uploadBegan, isUnchecked: upload.isUnchecked, onRoot }, answer, sent)
+    await sendAnswer(upload, { ...parts, uploadBegan, isUnchecked: upload.isUnchecked, onRoot, leavesPinsToKubo }, answer, sent)
   } finally {
     if (releasesRoots(upload, parts) && (roots.size > 0 || !answer.isWhole))
       abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))

@@ -1,9 +1,11 @@
 /** `pin/add` and `pin/update`, with Kubo's arguments and answers. The pins are made in the cluster. */
 import { followOptionsOf } from '../../../src/api/copy-levels.ts'
-import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
+import type { PinCall } from '../../../src/api/core.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { isVersion, primaryRequest, requestId } from '../../../src/pin-requests.ts'
-import { deadline, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { sideBySide } from '../../../src/runtime/root-window.ts'
+import type { RootTurn } from '../../../src/runtime/turn.ts'
 import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
@@ -19,38 +21,41 @@ import {
   waitUntilRemoved
 } from './context.ts'
 import { PinProgressLines } from './pin-progress.ts'
+import { awaitRollback, rollBack } from './roll-back.ts'
 
 /** In XML Go also writes fields that are zero. */
 const zeros = '<Progress>0</Progress><Bytes>0</Bytes>'
 const announceOptions = ['fast-provide-root', 'fast-provide-dag', 'fast-provide-wait']
-/** Timeout for rolling back the pin of a failed call. */
-const undoTimeoutMs = 10_000
 /** After this time the client gets its error, even if the rollback is still running. */
 const answerWithinMs = 250
 
 export async function pinAdd(context: CommandContext): Promise<void> {
-  const { call, answer, args } = context
+  const { call, answer, tasks, signal } = context
   const isRecursive = call.flag('recursive', true)
   const name = nameOptionOf(call)
   using progress = call.flag('progress', false) ? new PinProgressLines(fetched => answer.write(progressText(context, fetched))) : null
-  const pinned: Cid[] = []
-  for (const argument of args) {
-    const cid = await resolveArgument(context, argument)
-    if (call.isOffline) await requireRootHere(context, cid)
-    const before = await pinOf(context, cid)
+  const run = async ({ cid }: { readonly cid: Cid }, turn: RootTurn): Promise<Cid> => {
+    const own = { ...context, signal: turn.signal }
+    if (call.isOffline) await requireRootHere(own, cid)
+    const before = await pinOf(own, cid)
     if (before?.mode === 'recursive' && !isRecursive) throw kuboError(`pin: ${cidText(cid, call.cidBase)} already pinned recursively`)
-    const onProgress = progress === null ? undefined : (fetched: FetchProgress) => progress.update(fetched)
+    const onProgress = progress?.ofArgument()
     const mode = isRecursive ? 'recursive' : 'direct'
     // Waits for the existing pin first, so that most calls that fail have changed nothing.
-    if (before?.mode === mode) await waitForExisting(context, cid, onProgress)
-    await pinOne(context, cid, { existing: 'renew', name, mode, ...announceOption(context) }, onProgress)
-    progress?.next()
-    pinned.push(cid)
+    if (before?.mode === mode) await waitForExisting(own, cid, onProgress)
+    await pinOne(own, cid, { existing: 'renew', name, mode, ...announceOption(context), turn }, onProgress)
+    return cid
   }
+  const awaitDrop = (dropping: Promise<unknown>) => awaitRollback(tasks, dropping)
+  const pinned = await Array.fromAsync(sideBySide({ items: signal => resolvedArguments({ ...context, signal }), run, awaitDrop, signal }))
   await announce(context, pinned)
   await progress?.end()
   await answer.write(pinsText(context, 'AddPinOutput', pinned, cid => `pinned ${cid} ${isRecursive ? 'recursively' : 'directly'}\n`))
   answer.end()
+}
+
+export async function* resolvedArguments(context: CommandContext): AsyncGenerator<{ readonly cid: Cid }, void, undefined> {
+  for (const argument of context.args) yield { cid: await resolveArgument(context, argument) }
 }
 
 /** With `offline` Kubo requires only the root block to be here. It still fetches the blocks below it. */
@@ -91,48 +96,29 @@ async function answeringPeers({ api, signal }: CommandContext, cid: Cid): Promis
 }
 
 /** Pins and waits until enough peers have the content. If that fails, the pinset becomes what it was before, as in Kubo. */
-async function pinOne(context: CommandContext, cid: Cid, options: PinCall, onProgress?: (progress: FetchProgress) => void): Promise<void> {
+async function pinOne(
+  context: CommandContext,
+  cid: Cid,
+  options: PinCall & { readonly turn?: RootTurn },
+  onProgress?: (progress: FetchProgress) => void
+): Promise<void> {
   const { api, signal, keepsTrying, tasks } = context
+  const { turn } = options
   // Not aborted when the client leaves: a change can only be undone when its outcome is known.
   const pinning = api.pin(cid, { ...options, signal: tasks.signal })
+  // An argument behind the one that fails never keeps trying.
+  turn?.onDrop(() => rollBack(api, pinning, { stop: tasks.signal }))
   try {
     await unlessAborted(pinning, signal)
+    turn?.pass()
     await waitForPeers(context, cid, onProgress)
   } catch (error) {
     const isGone = signal.aborted
-    await undo(context, pinning, { keepsNew: isGone && keepsTrying })
+    await awaitRollback(tasks, rollBack(api, pinning, { keepsNew: isGone && keepsTrying, stop: tasks.signal }), answerWithinMs)
     // If the call is cut short before the answer has begun, Kubo's error names the step.
     if (isGone && !context.answer.hasBegun) throw kuboError(`pin: ${messageOf(error)}`)
     throw pinError(error)
   }
-}
-
-/**
- * Undoes the change that `pinning` made, unless the pin has been changed again since. May return before that is finished.
- * @param options.keepsNew keep the pin if this call created it
- */
-async function undo(
-  { api, tasks }: CommandContext,
-  pinning: Promise<AgreedPin>,
-  { keepsNew }: { readonly keepsNew: boolean }
-): Promise<void> {
-  const done = Promise.withResolvers<void>()
-  tasks.run('roll back a pin', async stop => {
-    try {
-      const { cid, version, timestamp, replaced } = await pinning
-      const options = { version, seenCreated: timestamp, signal: deadline(undoTimeoutMs, stop) }
-      // If the earlier request has expired meanwhile, the leader removes it: the clock of this peer may be wrong.
-      if (replaced) await api.pin(cid, { rollBackTo: replaced, ...options })
-      else if (!keepsNew) await api.unpin(cid, { isRollback: true, ...options })
-    } catch {
-      // The change was never agreed, was replaced, or cannot be undone without a leader. The pin then stays, as if the client had left later.
-    } finally {
-      done.resolve()
-    }
-  })
-  const timer = setTimeout(done.resolve, answerWithinMs)
-  await done.promise
-  clearTimeout(timer)
 }
 
 export async function pinUpdate(context: CommandContext): Promise<void> {

@@ -12,8 +12,7 @@ const delayMs = 100
 export class PinProgressLines implements Disposable {
   readonly #write: (progress: FetchProgress) => Promise<void>
   #timer: NodeJS.Timeout
-  #before: FetchProgress = { nodes: 0, bytes: null }
-  #current: FetchProgress = { nodes: 0, bytes: null }
+  #sum: FetchProgress = { nodes: 0, bytes: null }
   #isWriting = false
 
   constructor(write: (progress: FetchProgress) => Promise<void>) {
@@ -24,23 +23,21 @@ export class PinProgressLines implements Disposable {
     }, intervalMs + delayMs)
   }
 
-  /** Sets the progress of the current argument. Counts never go down, though several peers report and some begin later. */
-  update({ nodes, bytes }: FetchProgress): void {
-    const { nodes: most, bytes: mostBytes } = this.#current
-    this.#current = { nodes: Math.max(nodes, most), bytes: bytes === null ? mostBytes : Math.max(bytes, mostBytes ?? 0) }
-  }
-
-  /** Begins the next argument. */
-  next(): void {
-    this.#before = this.#sum()
-    this.#current = { nodes: 0, bytes: null }
+  /** @returns what sets the progress of one argument. Its counts never go down, though several peers report and some begin later */
+  ofArgument(): (progress: FetchProgress) => void {
+    const most = { nodes: 0, bytes: 0 }
+    return ({ nodes, bytes }) => {
+      const more = { nodes: Math.max(0, nodes - most.nodes), bytes: Math.max(0, (bytes ?? 0) - most.bytes) }
+      most.nodes += more.nodes
+      most.bytes += more.bytes
+      this.#sum = { nodes: this.#sum.nodes + more.nodes, bytes: bytes === null ? this.#sum.bytes : (this.#sum.bytes ?? 0) + more.bytes }
+    }
   }
 
   /** Writes the final counts, unless they are zero. */
   async end(): Promise<void> {
     clearInterval(this.#timer)
-    const sum = this.#sum()
-    if (sum.nodes > 0) await this.#write(sum)
+    if (this.#sum.nodes > 0) await this.#write(this.#sum)
   }
 
   [Symbol.dispose](): void {
@@ -52,17 +49,11 @@ export class PinProgressLines implements Disposable {
     if (this.#isWriting) return
     this.#isWriting = true
     try {
-      await this.#write(this.#sum())
+      await this.#write(this.#sum)
     } catch {
       // The command meets the same error when it writes its answer.
     } finally {
       this.#isWriting = false
     }
-  }
-
-  #sum(): FetchProgress {
-    const [before, current] = [this.#before, this.#current]
-    const bytes = before.bytes === null && current.bytes === null ? null : (before.bytes ?? 0) + (current.bytes ?? 0)
-    return { nodes: before.nodes + current.nodes, bytes }
   }
 }

@@ -1,38 +1,52 @@
 /** `pin/rm`: removes the pin from the cluster, and answers when the Kubo behind the proxy has removed it too. */
 import { isFault } from '../../../src/errors.ts'
+import { sideBySide } from '../../../src/runtime/root-window.ts'
+import type { RootTurn } from '../../../src/runtime/turn.ts'
 import type { Cid } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
-import { type CommandContext, resolveArgument, waitUntilRemoved } from './context.ts'
-import { pinsText } from './pin-add.ts'
+import { type CommandContext, waitUntilRemoved } from './context.ts'
+import { pinsText, resolvedArguments } from './pin-add.ts'
 
 export async function pinRemove(context: CommandContext): Promise<void> {
-  const { api, author, call, answer, kubo, signal, args } = context
-  const isRecursive = call.flag('recursive', true)
+  const { answer, signal } = context
   const removed: Cid[] = []
-  for (const argument of args) {
-    const cid = await resolveArgument(context, argument)
-    try {
-      // This peer may lag behind the one that has acknowledged the pin.
-      const pin = await api
-        .allocation(cid, { signal })
-        .catch(error =>
-          isFault(error, 'not_pinned') ? api.allocation(cid, { consistency: 'linearizable', signal }) : Promise.reject(error)
-        )
-      if (pin.mode === 'recursive' && !isRecursive) throw kuboError(`${cidText(cid, call.cidBase)} is pinned recursively`)
-      await api.unpin(cid, { author, signal })
-      await waitUntilRemoved(context, cid)
-    } catch (error) {
-      if (!isFault(error, 'not_pinned')) throw error
-      // Kubo's pin of a held CID is all that keeps its content. A queued unpin may wait for a new version that needs the blocks.
-      const { heldUntil, peers } = await api.status(cid, { local: true, signal })
-      const isQueued = peers.values().some(({ status }) => status === 'unpin_queued')
-      if (heldUntil !== undefined || isQueued) throw kuboError('not pinned or pinned indirectly')
-      // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the proxy could remove it.
-      await kubo.json('pin/rm', { arg: cid, recursive: String(isRecursive) }, signal)
-    }
+  const removals = sideBySide({
+    items: signal => resolvedArguments({ ...context, signal }),
+    run: async ({ cid }, turn) => ({ cid, isOfCluster: await unpin(context, cid, turn) }),
+    signal
+  })
+  for await (const { cid, isOfCluster } of removals) {
+    // Kubo works on the later pins meanwhile, so they need no waits of their own yet.
+    if (isOfCluster) await waitUntilRemoved(context, cid)
     removed.push(cid)
   }
   await answer.write(pinsText(context, 'PinOutput', removed, cid => `unpinned ${cid}\n`))
   answer.end()
+}
+
+/** @returns whether it was a pin of the cluster */
+async function unpin({ api, author, call, kubo }: CommandContext, cid: Cid, turn: RootTurn): Promise<boolean> {
+  const { signal } = turn
+  const isRecursive = call.flag('recursive', true)
+  try {
+    // This peer may lag behind the one that has acknowledged the pin.
+    const pin = await api
+      .allocation(cid, { signal })
+      .catch(error => (isFault(error, 'not_pinned') ? api.allocation(cid, { consistency: 'linearizable', signal }) : Promise.reject(error)))
+    if (pin.mode === 'recursive' && !isRecursive) throw kuboError(`${cidText(cid, call.cidBase)} is pinned recursively`)
+    await api.unpin(cid, { author, turn, signal })
+    return true
+  } catch (error) {
+    if (!isFault(error, 'not_pinned')) throw error
+  }
+  // Kubo must remove nothing behind an argument that may still fail.
+  await turn.whenFirst()
+  // Kubo's pin of a held CID is all that keeps its content. A queued unpin may wait for a new version that needs the blocks.
+  const { heldUntil, peers } = await api.status(cid, { local: true, signal })
+  const isQueued = peers.values().some(({ status }) => status === 'unpin_queued')
+  if (heldUntil !== undefined || isQueued) throw kuboError('not pinned or pinned indirectly')
+  // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the proxy could remove it.
+  await kubo.json('pin/rm', { arg: cid, recursive: String(isRecursive) }, signal)
+  return false
 }

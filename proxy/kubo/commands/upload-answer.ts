@@ -120,19 +120,13 @@ export class UploadAnswer implements Disposable {
         if (this.#lines.length < linesAhead / 2) this.#upstream.resume()
         yield line
       } else if (this.#hasEnded) return
-      else {
-        this.#changed = Promise.withResolvers()
-        await this.#changed.promise
-      }
+      else await this.#changed.promise
     }
   }
 
   /** The body of a refusal. */
   async text(): Promise<string> {
-    while (!this.#hasEnded) {
-      this.#changed = Promise.withResolvers()
-      await this.#changed.promise
-    }
+    while (!this.#hasEnded) await this.#changed.promise
     return Buffer.concat(this.#chunks).toString('utf8')
   }
 
@@ -152,13 +146,19 @@ export class UploadAnswer implements Disposable {
       this.#upstream.destroy(error instanceof Error ? error : undefined)
     }
     if (this.#lines.length >= linesAhead) this.#upstream.pause()
-    this.#changed.resolve()
+    this.#wake()
   }
 
   #end(): void {
     this.#hasEnded = true
     this.#head.resolve(null)
+    this.#wake()
+  }
+
+  /** After a failure there are two readers: the one that has read ahead, and the one that drops the rest. */
+  #wake(): void {
     this.#changed.resolve()
+    this.#changed = Promise.withResolvers()
   }
 
   [Symbol.dispose](): void {

@@ -5,6 +5,8 @@
 
 import { messageOf } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { sideBySide } from '../../../src/runtime/root-window.ts'
+import type { RootTurn } from '../../../src/runtime/turn.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
 import type { Cid, PinOptions } from '../../../src/types.ts'
@@ -12,6 +14,7 @@ import type { FirstPart } from '../../http/first-part.ts'
 import type { Call, Format } from './call.ts'
 import { xmlText } from './command-answer.ts'
 import { type CallContext, waitForPeers } from './context.ts'
+import { awaitRollback, rollBack } from './roll-back.ts'
 import type { UploadAnswer } from './upload-answer.ts'
 
 /** A command that takes files. */
@@ -36,8 +39,16 @@ export interface UploadContext extends CallContext, Pick<Upload, 'isUnchecked'> 
   readonly uploadBegan: number
   /** Called when the cluster takes over Kubo's pin of a root. */
   readonly onRoot?: (cid: Cid) => void
+  /** Whether Kubo keeps its own pins of the roots behind a failure. */
+  readonly leavesPinsToKubo?: () => boolean
   /** Gets each file and folder of `add`, before its root is pinned. If it throws, the upload fails. */
   readonly checkEntry?: ((path: string, cid: string) => void) | undefined
+}
+
+/** A line of Kubo, and the root that has to be pinned before it is sent. */
+interface Entry {
+  readonly line: string
+  readonly cid?: Cid | undefined
 }
 
 interface Line {
@@ -81,27 +92,8 @@ export function withoutPins(upload: Upload): Upload {
 export const add: Upload = {
   async *lines(context, answer, firstPart) {
     const { call } = context
-    const isSilent = call.flag('silent', false)
-    const name = call.text('pin-name') ?? ''
-    /** Kubo pins a root when the next entry begins or the answer ends. Until then the line of the root is held back. */
-    let held: { readonly line: string; readonly cid: Cid; readonly of: string } | null = null
-    for await (const line of answer.lines()) {
-      const read = JSON.parse(line) as Line
-      const { Name = '', Hash = '' } = read
-      if (Hash !== '') context.checkEntry?.(Name, Hash)
-      if (held && (Hash !== '' || Name !== held.of)) {
-        await pinRoot(context, held.cid, name)
-        if (!isSilent) yield held.line
-        held = null
-      }
-      const cid = add.rootOf(read, call, firstPart)
-      if (cid !== undefined) held = { line, cid, of: Name }
-      else if (!isSilent) yield line
-    }
-    if (held && answer.isClean) {
-      await pinRoot(context, held.cid, name)
-      if (!isSilent) yield held.line
-    }
+    const lines = pinRoots(context, addedEntries(context, answer, firstPart), { name: call.text('pin-name') })
+    for await (const line of lines) if (!call.flag('silent', false)) yield line
   },
   rootOf: ({ Name = '', Hash }, call, firstPart) =>
     Hash !== undefined && firstPart.isRoot(Name, call.flag('wrap-with-directory', false)) ? tryCid(Hash) : undefined,
@@ -114,13 +106,7 @@ export const add: Upload = {
 
 export const blockPut: Upload = {
   isUnchecked: true,
-  async *lines(context, answer, firstPart) {
-    for await (const line of answer.lines()) {
-      const cid = blockPut.rootOf(JSON.parse(line) as Line, context.call, firstPart)
-      if (cid !== undefined) await pinRoot(context, cid, '')
-      yield line
-    }
-  },
+  lines: (context, answer, firstPart) => pinRoots(context, entriesOf(blockPut, answer.lines(), context.call, firstPart)),
   rootOf: ({ Key = '' }) => tryCid(Key),
   text: ({ Key }) => `${Key}\n`,
   xml: ({ Key = '', Size = '' }) => element('BlockStat', fields({ Key, Size }))
@@ -132,12 +118,7 @@ export const dagPut: Upload = {
     // Kubo names a node before it has stored it. Only an answer that ends without an error says that it has.
     const held: string[] = []
     for await (const line of answer.lines()) held.push(line)
-    if (!answer.isClean) return
-    for (const line of held) {
-      const cid = dagPut.rootOf(JSON.parse(line) as Line, context.call, firstPart)
-      if (cid !== undefined) await pinRoot(context, cid, '')
-      yield line
-    }
+    if (answer.isClean) yield* pinRoots(context, entriesOf(dagPut, held, context.call, firstPart))
   },
   rootOf: ({ Cid }) => tryCid(Cid?.['/'] ?? ''),
   text: ({ Cid }) => `${Cid?.['/']}\n`,
@@ -146,12 +127,11 @@ export const dagPut: Upload = {
 
 export const dagImport: Upload = {
   takesArchives: true,
-  async *lines(context, answer) {
-    for await (const line of answer.lines()) {
-      const { Root } = JSON.parse(line) as Line
-      yield Root === undefined || Root === null ? line : await importedLine(context, line, Root)
-    }
-  },
+  // A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow.
+  lines: (context, answer, firstPart) =>
+    pinRoots(context, entriesOf(dagImport, answer.lines(), context.call, firstPart), {
+      failedLine: (line, error) => line.replace('"PinErrorMsg":""', `"PinErrorMsg":${JSON.stringify(messageOf(error))}`)
+    }),
   rootOf: ({ Root }) => (Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? '')),
   text({ Stats, Root }) {
     if (Stats) return `Imported ${Stats.BlockCount} blocks (${Stats.BlockBytesCount} bytes)\n`
@@ -164,22 +144,63 @@ export const dagImport: Upload = {
   }
 }
 
-/** A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow. */
-async function importedLine(context: UploadContext, line: string, root: Root): Promise<string> {
-  const cid = tryCid(root.Cid?.['/'] ?? '')
-  if (cid === undefined || (root.PinErrorMsg ?? '') !== '') return line
-  try {
-    await pinRoot(context, cid, '')
-    return line
-  } catch (error) {
-    context.signal.throwIfAborted()
-    return line.replace('"PinErrorMsg":""', `"PinErrorMsg":${JSON.stringify(messageOf(error))}`)
+async function* entriesOf(
+  upload: Upload,
+  lines: AsyncIterable<string> | Iterable<string>,
+  call: Call,
+  firstPart: FirstPart
+): AsyncGenerator<Entry, void, undefined> {
+  for await (const line of lines) yield { line, cid: upload.rootOf(JSON.parse(line) as Line, call, firstPart) }
+}
+
+/** Kubo pins a root of `add` when the next entry begins or the answer ends. Until then that root is held back. */
+async function* addedEntries(context: UploadContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<Entry, void, undefined> {
+  let held: (Entry & { readonly of: string }) | null = null
+  for await (const line of answer.lines()) {
+    const read = JSON.parse(line) as Line
+    const { Name = '', Hash = '' } = read
+    if (Hash !== '') context.checkEntry?.(Name, Hash)
+    if (held && (Hash !== '' || Name !== held.of)) {
+      yield held
+      held = null
+    }
+    const cid = add.rootOf(read, context.call, firstPart)
+    if (cid === undefined) yield { line }
+    else held = { line, cid, of: Name }
   }
+  if (held && answer.isClean) yield held
+}
+
+/**
+ * The lines of `entries`, each once its root is pinned.
+ * @param options.failedLine the line of a root that has failed. Without it, that root ends the call
+ */
+function pinRoots(
+  context: UploadContext,
+  entries: AsyncIterable<Entry>,
+  { name = '', failedLine }: { readonly name?: string | undefined; readonly failedLine?: (line: string, error: unknown) => string } = {}
+): AsyncGenerator<string, void, undefined> {
+  const { signal, tasks, leavesPinsToKubo } = context
+  const run = async ({ line, cid }: Entry, turn: RootTurn): Promise<string> => {
+    try {
+      if (cid !== undefined) await pinRoot(context, { cid, name, turn })
+      return line
+    } catch (error) {
+      if (failedLine === undefined) throw error
+      turn.signal.throwIfAborted()
+      return failedLine(line, error)
+    }
+  }
+  return sideBySide({ items: () => entries, run, leavesPinsToKubo, awaitDrop: dropping => awaitRollback(tasks, dropping), signal })
 }
 
 /** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
-async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<void> {
-  const { api, signal, onRoot, uploadBegan, isUnchecked } = context
+async function pinRoot(
+  context: UploadContext,
+  { cid, name, turn }: { readonly cid: Cid; readonly name: string; readonly turn: RootTurn }
+): Promise<void> {
+  const { api, tasks, onRoot, uploadBegan, isUnchecked } = context
+  const { signal } = turn
   onRoot?.(cid)
   const pinning = api.pin(cid, {
     ...context.pin,
@@ -189,11 +210,14 @@ async function pinRoot(context: UploadContext, cid: Cid, name: string): Promise<
     uploadBegan,
     mode: 'recursive',
     ...(name !== '' && { name }),
+    turn,
     signal
   })
+  turn.onDrop(() => rollBack(api, pinning, { stop: tasks.signal }))
   // The cluster asks Kubo about its pin, and a frozen Kubo would hold up the end of the call.
   await unlessAborted(pinning, signal).catch(error => Promise.reject(storedButNotPinned(error, cid)))
-  await waitForPeers(context, cid).catch(error => Promise.reject(pinnedButNotCopied(error, cid)))
+  turn.pass()
+  await waitForPeers({ ...context, signal }, cid).catch(error => Promise.reject(pinnedButNotCopied(error, cid)))
 }
 
 function fields(values: Readonly<Record<string, string | number>>): string {

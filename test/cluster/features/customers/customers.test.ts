@@ -23,7 +23,7 @@ import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
-import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { entryLimits, idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
 import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
@@ -91,7 +91,7 @@ class World {
     const hooks = pinHooks({ quotas, trash: trashHook(removals) })
     const tracker = idleTracker
     const defaults = { replicationMin: 3, replicationMax: 3 }
-    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail() }, defaults)
+    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, entryLimits, tracker, resolve: () => assert.fail() }, defaults)
     const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: this.rowsMax })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: hour })

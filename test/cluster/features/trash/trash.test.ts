@@ -16,7 +16,7 @@ import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
-import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { entryLimits, idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
 import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
@@ -80,7 +80,7 @@ class World {
     const hooks = pinHooks({ trash: trashHook(removals, (...removed) => void this.untrashed.push(removed)) })
     const tracker = idleTracker
     const defaults = { replicationMin: 2, replicationMax: 2 }
-    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, tracker, resolve: () => assert.fail() }, defaults)
+    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, entryLimits, tracker, resolve: () => assert.fail() }, defaults)
     const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: 124 })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: day, rowsMax: 400 })
