@@ -21,6 +21,7 @@ const benchmarks: Readonly<Record<string, string>> = {
   'large-pin': 'one large pin through restarts, a collection and an update',
   links: 'the time until all copies exist, on limited links',
   lookups: 'pins that need slow provider lookups',
+  'many-files': 'one upload of many small files to distant members',
   names: 'an idle peer with many names',
   'one-client': 'one pin after another, beside ipfs-cluster',
   owners: 'pages of one owner among many',
