@@ -47,6 +47,12 @@ export interface DesiredPinsParts {
   readonly isLost: (peer: PeerId) => boolean
 }
 
+/** The monotonic clock alone would stand still while the machine is suspended. */
+interface Moment {
+  readonly monotonicMs: number
+  readonly wallMs: number
+}
+
 type DrivenTracker = Pick<Tracker, 'start' | 'startSuspended' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover'> & AsyncDisposable
 
 /** If the pin changes during this many read barriers in a row, the removal of its copy is deferred. */
@@ -71,10 +77,10 @@ export class DesiredPins {
     work: async () => this.#startSuspended()
   }
   readonly #parts: DesiredPinsParts
-  /** CIDs whose removal this process has applied, and that the trash does not hold. */
-  #removed = new Recent<Cid, true>(removalsMax)
-  /** When the latest successful read barrier began. The monotonic clock alone would stand still while the machine is suspended. */
-  #lastBarrier = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: 0 }
+  /** CIDs whose removal this process has applied, and that the trash does not hold, with the barriers begun until then. */
+  #removed = new Recent<Cid, number>(removalsMax)
+  #barriersBegun = 0
+  #lastBarrier: { readonly number: number; readonly began: Moment; readonly ended: Moment } | undefined
   #tracker: DrivenTracker | undefined
   #isStarted = false
   #hasContact = false
@@ -115,7 +121,7 @@ export class DesiredPins {
       pinset.onChange(changes => {
         if (!this.#isStarted) return
         for (const { cid, before, after, index } of changes) {
-          if (after === undefined) this.#removed.set(cid, true)
+          if (after === undefined) this.#removed.set(cid, this.#barriersBegun)
           else this.#removed.delete(cid)
           if (after && this.#parts.isHolder(after)) tracker.want({ ...after, owner: this.#ownerOf(after, before) })
           else if (before && this.#parts.isHolder(before)) tracker.release(cid, index, after ? repairOwner : this.#parts.ownerOf(before))
@@ -237,7 +243,7 @@ export class DesiredPins {
 
   /** A row that the disk has lost looks like a removal. Other evidence is the removal itself, or holders that confirm their copies. */
   async #reliesOnStoreAlone(cid: Cid): Promise<boolean> {
-    if (this.#removed.get(cid)) return false
+    if (this.#removed.get(cid) !== undefined) return false
     const pin = await this.#parts.pinset.get(cid)
     return pin === undefined || pin.type === 'meta-pin'
   }
@@ -255,7 +261,7 @@ export class DesiredPins {
       let hasChanged = false
       using _watching = pinset.watch(cid, () => (hasChanged = true))
       const [pin, isHeld] = await Promise.all([pinset.get(cid), this.isHeld(cid)])
-      const isCurrent = pin === undefined && this.#removed.get(cid) && this.#hasRecentBarrier
+      const isCurrent = pin === undefined && this.#hasRecentBarrier(cid)
       await (isCurrent ? fenceAbandoned({ signal }) : this.#readBarrier({ signal }))
       if (!hasChanged) return { pin, isHeld }
     }
@@ -263,18 +269,25 @@ export class DesiredPins {
   }
 
   async #readBarrier({ signal }: Abortable): Promise<void> {
-    const { fenceAbandoned, readBarrier, clock } = this.#parts
+    const { fenceAbandoned, readBarrier } = this.#parts
     // The pin of an upload may be agreed after its call has failed, and this Kubo may have its only copy.
     await fenceAbandoned({ signal })
-    const began = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() }
+    const started = { number: ++this.#barriersBegun, began: this.#now() }
     await readBarrier({ signal })
-    this.#lastBarrier = began
+    this.#lastBarrier = { ...started, ended: this.#now() }
   }
 
-  get #hasRecentBarrier(): boolean {
+  /** A barrier that began after the removal counts from its end. Otherwise none would serve twice if round trips are long. */
+  #hasRecentBarrier(cid: Cid): boolean {
+    const [removedAfter, last, now] = [this.#removed.get(cid), this.#lastBarrier, this.#now()]
+    if (removedAfter === undefined || last === undefined) return false
+    const since = last.number > removedAfter ? last.ended : last.began
+    return Math.max(now.monotonicMs - since.monotonicMs, now.wallMs - since.wallMs) <= barrierValidMs
+  }
+
+  #now(): Moment {
     const { clock } = this.#parts
-    const { monotonicMs, wallMs } = this.#lastBarrier
-    return Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs) <= barrierValidMs
+    return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() }
   }
 
   /** Whether all holders but lost ones confirm their copies, in as many Kubos as the minimum of the pin. */

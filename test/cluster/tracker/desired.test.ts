@@ -212,6 +212,16 @@ test('removals in quick succession share a read barrier, but none passes a faile
   assert.equal(await isSpare(first), false)
 })
 
+test('a slow read barrier serves the removals that were applied before it began, and no later one', async t => {
+  const [first] = three()
+  first.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
+  const barriers = t.mock.method(first, 'barrier', () => first.clock.advance(300)).mock
+  first.apply(undefined, 4)
+  assert.deepEqual([await isSpare(first), await isSpare(first), barriers.callCount()], [true, true, 1])
+  first.apply(undefined, 5)
+  assert.deepEqual([await isSpare(first), barriers.callCount()], [true, 2])
+})
+
 test('the tracker is notified of what this peer is to hold, and of the rest only what it held', async () => {
   const [first] = three()
   first.desired.onStatus({ isAvailable: true, isReady: true, removedAt: null })
