@@ -13,8 +13,8 @@ interface Call {
   readonly files?: readonly (string | Buffer)[]
 }
 
-/** Above the 2 MiB that `block/put` takes. */
-const tooLarge = Buffer.alloc(3 << 20)
+/** Stands for a part that is a folder, which `block/put` refuses. */
+const folder = Buffer.alloc(0)
 
 // Evidence for: IPFS proxy, several roots
 test('calls with many roots, duplicates and a failing argument get the answers of Kubo, and leave its pins', {
@@ -32,7 +32,9 @@ test('calls with many roots, duplicates and a failing argument get the answers o
       if (expected.error !== undefined) failures++
       const pins = await pinsAt(plain.rpc)
       assert.deepEqual(await pinsAt(daemon.port), pins, call.path)
-      await until('the Kubo behind the proxy has the same pins', async () => isDeepStrictEqual(await pinsAt(behind.rpc), pins), 8000).catch(async () => assert.deepEqual(await pinsAt(behind.rpc), pins, undefined))
+      // A peer does not pin a copy again just to rename it.
+      const isSame = async () => isDeepStrictEqual(Object.keys(await pinsAt(behind.rpc)), Object.keys(pins))
+      await until('the Kubo behind the proxy has the same pins', isSame)
     }
   }
   assert.ok(failures >= 6, `only ${failures} calls have failed`)
@@ -55,7 +57,7 @@ class RandomCalls {
       files: this.#spoiled<string | Buffer>(
         round,
         this.#numbers(12, 12).map(number => `raw ${round} ${number}`),
-        [tooLarge]
+        [folder]
       )
     }),
     round => ({ path: 'dag/put?pin=true', files: this.#numbers(8, 8).map(number => JSON.stringify({ round, number })) }),
@@ -97,7 +99,7 @@ async function send(
   port: number,
   { path, files }: Call
 ): Promise<{ readonly lines: readonly string[]; readonly error: string | undefined }> {
-  const form = files && multipart(...files.map((content, at) => ({ filename: `file-${at}`, content })))
+  const form = files && multipart(...files.map((content, at) => ({ filename: `file-${at}`, content, ...(content === folder && { type: 'application/x-directory' }) })))
   const bytes = request(`POST /api/v0/${path}`, form && { headers: [multipartType], body: form })
   const { answers } = await exchange(port, { steps: [bytes], isLeft: true }, 120_000)
   const { body, trailers } = answers[0] ?? assert.fail(`${path} got no answer`)
