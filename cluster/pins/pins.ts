@@ -144,9 +144,11 @@ export class Pins {
     const retained = tracker.retain(cid)
     let isAdoptedAhead = false
     const settle = async (isLeftToKubo: boolean) => {
-      {
-        using _retained = retained
+      try {
+        // Kubo's pin may have been a manual one that no sweep has seen yet.
         if (isLeftToKubo && isAdoptedAhead && (await this.#parts.pinset.get(cid)) === undefined) await tracker.unadopt(cid)
+      } finally {
+        retained[Symbol.dispose]()
       }
       // Other peers may have to hold the pin, or none: then this peer removes its copy.
       await tracker.reconcile(cid)

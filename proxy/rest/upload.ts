@@ -109,14 +109,8 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
       const staging = options.pin?.staging
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
       const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, turn, signal: parts.closing })
-      turn.onDrop(() =>
-        staging
-          ? pinning.then(
-              pin => removePin(parts, pin, staging),
-              () => {}
-            )
-          : rollBackPin(parts.api, pinning, { stop: parts.closing })
-      )
+      const unstage = async () => removePin(parts, await pinning, staging)
+      turn.onDrop(() => (staging ? unstage().catch(() => {}) : rollBackPin(parts.api, pinning, { stop: parts.closing })))
       return pinning.catch(error => Promise.reject(roots.length === 1 && !staging ? storedButNotPinned(error, cid) : error))
     }
     if (options.pin !== null) for await (const pin of sideBySide({ items: () => roots, run, signal })) pins.push(pin)

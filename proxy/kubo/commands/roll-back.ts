@@ -23,7 +23,7 @@ export async function rollBack(
     if (!replaced && keepsNew) return
     const { cid, allocations, timestamp } = pin
     const signal = deadline(timeoutMs, stop)
-    const now = await api.allocation(cid, { signal })
+    const now = await api.allocation(cid, { signal }).catch(() => pin)
     // The cluster itself changes the version, when it replaces a holder that cannot make its copy.
     const isOnlyMoved =
       !isDeepStrictEqual(now.allocations, allocations) && isDeepStrictEqual({ ...now, allocations, version: pin.version }, pin)
