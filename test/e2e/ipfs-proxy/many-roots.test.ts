@@ -99,7 +99,11 @@ async function send(
   port: number,
   { path, files }: Call
 ): Promise<{ readonly lines: readonly string[]; readonly error: string | undefined }> {
-  const form = files && multipart(...files.map((content, at) => ({ filename: `file-${at}`, content, ...(content === folder && { type: 'application/x-directory' }) })))
+  const form =
+    files &&
+    multipart(
+      ...files.map((content, at) => ({ filename: `file-${at}`, content, ...(content === folder && { type: 'application/x-directory' }) }))
+    )
   const bytes = request(`POST /api/v0/${path}`, form && { headers: [multipartType], body: form })
   const { answers } = await exchange(port, { steps: [bytes], isLeft: true }, 120_000)
   const { body, trailers } = answers[0] ?? assert.fail(`${path} got no answer`)

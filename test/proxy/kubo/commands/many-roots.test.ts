@@ -1,8 +1,10 @@
 /** Calls with many roots: they are worked on side by side, and a failure leaves what it would if they were taken one after another. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { RootTurn } from '../../../../src/runtime/turn.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
+import { exchange, multipart, multipartType, request } from '../../../support/http-bytes.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { watchFollows } from '../../../support/overrides.ts'
 import { peerIds } from '../../../support/peer-ids.ts'
@@ -14,29 +16,31 @@ const many = (count: number) => Array.from({ length: count }, (_, at) => testCid
 const args = (cids: readonly string[]) => cids.map(cid => `arg=${cid}`).join('&')
 const pinned = async (cluster: TestCluster) => new Set((await cluster.pinset()).keys())
 
-/** The answer to an upload, whose pins the first Kubo gets when `upload` is called. */
+/** The answer to an upload, whose pins the first Kubo gets when `send` is called. */
 function uploadOf(cluster: TestCluster, cids: readonly Cid[]) {
   const lines = cids.map((Hash, at) => ({ Name: `file-${at}`, Hash, Size: '1' }))
-  const form = new FormData()
-  form.append('file', new Blob(['x']), 'x')
-  const send = async (url: string, headers = {}) => {
+  const send = async (port: number, headers: readonly string[] = []) => {
     for (const cid of cids) await cluster.member(0).kubo.client().pin({ cid, mode: 'recursive', name: '' })
-    const answer = await fetch(`${url}/api/v0/add`, { method: 'POST', body: form, headers })
-    let text = ''
-    // A failure after the first line breaks the connection.
-    await answer.body?.pipeTo(new WritableStream({ write: bytes => void (text += Buffer.from(bytes)) })).catch(() => {})
-    return text
+    const bytes = request('POST /api/v0/add', { headers: [multipartType, ...headers], body: multipart({ filename: 'x', content: 'x' }) })
+    // `fetch` may drop the lines before a broken connection.
+    return String((await exchange(port, { steps: [bytes], isLeft: true }, 120_000)).answers[0]?.body)
   }
   return { add: says(...lines), lines: lines.map(line => `${JSON.stringify(line)}\n`), send }
 }
 
-test('the roots of an upload share log entries, wait for their copies within a window, and are named in order', async () => {
+test('the roots of an upload share a log entry, wait for their copies within a window, and are named in order', async () => {
   const cluster = await testCluster({ peers: 2 })
   const cids = many(140)
   const upload = uploadOf(cluster, cids)
   await using kubo = await ScriptedKubo.start({ add: upload.add })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  const { follow } = cluster
+  const { pin, follow } = cluster
+  const turns: RootTurn[] = []
+  cluster.pin = async (cid, options) => {
+    turns.push(options?.turn as RootTurn)
+    if (cid === cids[0]) await until('the others are ready', () => turns.filter(({ joined }) => joined).length === 123)
+    return pin(cid, options)
+  }
   const copied = Promise.withResolvers<void>()
   let ended = 0
   cluster.follow = async function* (cid, options) {
@@ -44,11 +48,11 @@ test('the roots of an upload share log entries, wait for their copies within a w
     yield* follow(cid, options)
     ended++
   }
-  const answer = upload.send(proxy.url)
+  const answer = upload.send(proxy.port)
   await until('the roots behind the first have their copies', () => ended === 123)
   const pins = [...(await cluster.pinset()).values()]
   assert.equal(pins.length, 124)
-  assert.ok(new Set(pins.map(({ version }) => version)).size < 62)
+  assert.equal(new Set(pins.map(({ version }) => version)).size, 1)
   copied.resolve()
   assert.equal(await answer, upload.lines.join(''))
 })
@@ -116,7 +120,7 @@ test('Kubo keeps its own pins of the roots behind one that gets no copy, unless 
       yield* follow(cid, options)
       if (cid === c) copied.resolve()
     }
-    const text = await upload.send(proxy.url, isCustomer ? { authorization: `Bearer ${token.reveal()}` } : {})
+    const text = await upload.send(proxy.port, isCustomer ? [`Authorization: Bearer ${token.reveal()}`] : [])
     assert.ok(text.startsWith(`${upload.lines[0]}{"Message":"no copy. ${b} is stored`), text)
     await until('the last root is rolled back', async () => !(await pinned(cluster)).has(c))
     assert.deepEqual(await pinned(cluster), new Set([a, b]))
