@@ -20,10 +20,13 @@ const fileBytes = 8 << 10
 const fileCount = Number(process.env.FILES ?? 1_000)
 const roundTripMs = Number(process.env.ROUND_TRIP_MS ?? 80)
 
+/** `ipfs` opens all its files at once, so more than this are sent as one form by curl. */
+const openFilesMax = 10_000
+
 await isolate()
 const folder = join(tmpdir(), 'files')
 mkdirSync(folder)
-for (let number = 0; number < fileCount; number++) writeFileSync(join(folder, String(number)), randomBytes(fileBytes))
+const upload = fileCount <= openFilesMax ? writeFiles() : writeForm()
 const hosts: Host[] = []
 while (hosts.length < 3) hosts.push(await Host.open(hosts.length + 1, { mbit: 0, roundTripMs }))
 console.log('system | files | seconds | CPU seconds of the peers | of the Kubos | most MiB of the called peer')
@@ -33,6 +36,22 @@ for (const system of process.env.SYSTEMS?.split(',') ?? ['flotilla']) {
   const members = hosts.map(host => opened.use(new Member(host, settings)))
   await start(members)
   console.log([system, fileCount, ...(await measure(members))].join(' | '))
+}
+
+/** @returns the shell command that sends them, and prints a line for each */
+function writeFiles(): string {
+  for (let number = 0; number < fileCount; number++) writeFileSync(join(folder, String(number)), randomBytes(fileBytes))
+  return '"$2" --api /ip4/127.0.0.1/tcp/9095 add -q *'
+}
+
+function writeForm(): string {
+  const parts = Array.from({ length: fileCount }, (_, number) => [
+    Buffer.from(`--the-boundary\r\nContent-Disposition: form-data; name="file"; filename="${number}"\r\n\r\n`),
+    randomBytes(fileBytes),
+    Buffer.from('\r\n')
+  ])
+  writeFileSync(join(folder, 'form'), Buffer.concat([...parts.flat(), Buffer.from('--the-boundary--\r\n')]))
+  return 'curl -fsS -X POST -T form -H "Content-Type: multipart/form-data; boundary=the-boundary" 127.0.0.1:9095/api/v0/add'
 }
 
 /** The first member leads. */
@@ -50,7 +69,7 @@ async function measure(members: readonly Member[]): Promise<readonly (string | n
   const beforeMs = groups.map(cpuMs)
   const startMs = performance.now()
   // The CIDs would not fit into the buffer of `run`.
-  const script = 'cd "$1" && "$2" --api /ip4/127.0.0.1/tcp/9095 add -q * >../cids && wc -l <../cids'
+  const script = `cd "$1" && ${upload} >../cids && wc -l <../cids`
   assert.equal(Number(await host.run(['sh', '-c', script, 'sh', folder, ipfs])), fileCount)
   const timesMs = [performance.now() - startMs, ...groups.map((pids, at) => cpuMs(pids) - (beforeMs[at] ?? 0))]
   for (const member of members) {
