@@ -68,9 +68,18 @@ export function ipfsProxyPage(): string {
       '- Without a majority, calls that change pins fail [within seconds](guarantees.md), and all others work. Without a leader or a state, the status is 503.'
     ].join('\n'),
     '## Calls with many roots',
-    ['`ipfs add *`, and `pin add` or `pin rm` with many arguments, take a few round trips for every hundred roots. Up to 124 roots of one call are agreed in batches and', 'copied side by side. The same holds for `block/put`, `dag/put`, `dag/import`, and uploads at the REST API. A root that occurs twice waits for its first occurrence.'].join('\n'),
+    [
+      '`ipfs add *`, and `pin add` or `pin rm` with many arguments, take a few round trips for every hundred roots. Up to 124 roots of one call are agreed in batches and',
+      'copied side by side. The same holds for `block/put`, `dag/put`, `dag/import`, and uploads at the REST API. A root that occurs twice waits for its first occurrence.'
+    ].join('\n'),
     'The first root that fails ends the call, except in `dag/import`. The roots before it stay.',
-    ['| the root fails because | the roots behind it |', '|---|---|', '| it cannot be resolved, is not pinned, or is refused, as by a quota or a deny rule | are not changed |', '| it gets no copies, or the client leaves | may have been pinned meanwhile, and are rolled back, also with `flotilla.keep_trying`. Existing pins get their names and expiry back, and nothing goes into the trash. The change feed shows both steps |', '| the peer stops, or the majority is lost | may stay pinned, up to 123 of them |'].join('\n'),
+    [
+      '| the root fails because | the roots behind it |',
+      '|---|---|',
+      '| it cannot be resolved, is not pinned, or is refused, as by a quota or a deny rule | are not changed |',
+      '| it gets no copies, or the client leaves | may have been pinned meanwhile, and are rolled back, also with `flotilla.keep_trying`. Existing pins get their names and expiry back, and nothing goes into the trash. The change feed shows both steps |',
+      '| the peer stops, or the majority is lost | may stay pinned, up to 123 of them |'
+    ].join('\n'),
     'If two clients remove one CID at the same moment, both calls may succeed.',
     '## Reads',
     [
