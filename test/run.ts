@@ -26,8 +26,8 @@ if (flags.help) {
   process.exit(0)
 }
 
-/** With `--strict`, a test may be skipped only for these reasons, which lie in the versions of Debian's and Ubuntu's packages. */
-const expectedSkips = [/this nginx drops trailers$/, /Caddy before 2\.8 hides that$/]
+/** With `--strict`, a test may be skipped only for these reasons: a package of Debian or Ubuntu is too old, or the test belongs to the long run. */
+const expectedSkips = [/this nginx drops trailers$/, /Caddy before 2\.8 hides that$/, /only "npm run test:long" runs it$/]
 /** An unchanged `ipfs` program pins through any peer, and all Kubos get copies. */
 const smokeTest = 'test/e2e/replication.test.ts'
 /** `npm test` leaves these out. */
