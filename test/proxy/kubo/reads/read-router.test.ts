@@ -90,6 +90,17 @@ test('reads share a connection to their holder, but not one whose answer was lef
   )
 })
 
+test('the connection of a holder that was passed over in the middle of its error is not used again', async () => {
+  let calls = 0
+  const cat: Scripted = (_, response) => void (calls++ === 0 ? response.writeHead(500).write('half of an error') : response.end('first'))
+  await using kubo = await ScriptedKubo.start({ cat: answers('own') })
+  await using first = await ScriptedKubo.start({ cat })
+  await using second = await ScriptedKubo.start({ cat: answers('second') })
+  await using proxy = await open(kubo, clusterOf(first, second))
+  const read = async () => (await call(proxy, `cat?arg=${cid}`)).text
+  assert.deepEqual([await read(), await read()], ['second', 'first'])
+})
+
 test("this Kubo's access rules apply to a read that a holder would answer", async () => {
   await using kubo = await ScriptedKubo.start()
   kubo.secrets = { 'Bearer ann': ['/api/v0/cat'], 'Bearer bob': ['/api/v0/id'] }
