@@ -77,10 +77,10 @@ export class Events {
    *
    * @throws ClusterError `invalid` if `before` is neither the id of an event nor a time; `overloaded` if too many streams follow
    */
-  async *all({ follow = false, limit, before, accepts, scope, signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
+  async *all({ follow = false, limit, before, accepts, customer = '', signal }: EventsOptions = {}): AsyncIterable<ClusterEvent> {
     const cursor = before === undefined ? undefined : parseCursor(before)
     const wakeup = new Wakeup()
-    using _stream = follow ? this.#streams.open(wakeup, scope?.prefix ?? '') : undefined
+    using _stream = follow ? this.#streams.open(wakeup, customer) : undefined
     const readers = new Map<PeerId, PeerReader>()
     const readerOf = (peer: PeerId) => {
       const reader = readers.get(peer) ?? new PeerReader(peer, this.#parts)

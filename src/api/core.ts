@@ -405,8 +405,10 @@ export interface StatusesOptions extends ReadOptions {
   readonly local?: boolean | undefined
 }
 
-export interface EventsOptions extends Abortable, Scoped {
+export interface EventsOptions extends Abortable {
   readonly follow?: boolean | undefined
+  /** With `follow`: the prefix of the customer whose limit of streams applies. It hides no event. Not available over HTTP. */
+  readonly customer?: string | undefined
   /** The newest ones only. Default: about a thousand of each peer. */
   readonly limit?: number | undefined
   /** Only events before this one, by its id, or before a time like `2026-05-11T10:17:41Z`. */

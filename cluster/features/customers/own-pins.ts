@@ -267,7 +267,7 @@ export class OwnPins implements Partial<ClusterApi> {
 
   /** Yields only events that tokens of this prefix have caused. */
   async *events(options?: Parameters<ClusterApi['events']>[0]): ReturnType<ClusterApi['events']> {
-    yield* this.#parts.api.events({ ...options, scope: this.#scope, accepts: event => this.#isOwnEvent(event) })
+    yield* this.#parts.api.events({ ...options, customer: this.#scope.prefix, accepts: event => this.#isOwnEvent(event) })
   }
 
   #isOwnEvent({ author }: ClusterEvent): boolean {
