@@ -1,4 +1,4 @@
-/** Sends the report of this peer to the members: at intervals, soon after a change, and at once to a member that has just connected. */
+/** Sends the report of this peer to the members: at intervals, soon after a change, and at once to a member that has just connected or started. */
 
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -22,6 +22,8 @@ export interface ReportSenderParts {
 }
 
 const channel = 'health'
+/** An empty message here asks for a report. A peer of 0.6.0 ignores it. */
+const requestChannel = 'health-request'
 /** Changes within this time share a report. */
 const debounceMs = 500
 /** An unchanged report is repeated at least this often. */
@@ -49,7 +51,7 @@ export class ReportSender implements Disposable {
   }
 
   start(): void {
-    const { rpc, onReport, log } = this.#parts
+    const { rpc, onReport, members, log } = this.#parts
     rpc.receive(channel, (from, payload) => {
       try {
         onReport(from, decodeReport(payload, this.#parts.sections()))
@@ -57,7 +59,11 @@ export class ReportSender implements Disposable {
         log.warn({ peer: from, reason: messageOf(error) }, 'report refused')
       }
     })
-    this.#subscriptions.use(rpc.onConnection((peer, isUp) => isUp && rpc.send(peer, channel, encodeReport(this.#report()))))
+    const sendTo = (peer: PeerId) => rpc.send(peer, channel, encodeReport(this.#report()))
+    rpc.receive(requestChannel, sendTo)
+    this.#subscriptions.use(rpc.onConnection((peer, isUp) => isUp && sendTo(peer)))
+    // Members that connected during the start sent their reports before anything received them. Without a report, a member gets no pin.
+    for (const peer of members()) if (peer !== rpc.self) rpc.send(peer, requestChannel, new Uint8Array())
     this.#subscriptions.defer(() => this.#timer.abort())
     this.#isStarted = true
     this.#sendAfter(debounceMs)
