@@ -2,8 +2,8 @@
  * `npm run bench -- everyday`, as root: what applications do all day at port 9095. They add a small file, read it, and remove it. Four
  * members keep two copies, and are called in turn, as by a balancer. Kubos are real, and have their default settings.
  *
- * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, or the path of another checkout; ROUNDS, each with new clusters (3);
- * SCALE, which multiplies the calls (1); TMPDIR (/var/tmp); KUBO_BIN.
+ * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, kubo (one, alone), or the path of another checkout; ROUNDS, each with
+ * new clusters (3); SCALE, which multiplies the calls (1); TMPDIR (/var/tmp); KUBO_BIN.
  */
 import { randomBytes } from 'node:crypto'
 import { Agent, request } from 'node:http'
@@ -33,7 +33,7 @@ const fileBytes = 8 << 10
 const boundary = 'everyday'
 const unit = 100 * Number(process.env.SCALE ?? 1)
 const rounds = Number(process.env.ROUNDS ?? 3)
-const systems = process.env.SYSTEMS?.split(',') ?? [...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla']
+const systems = process.env.SYSTEMS?.split(',') ?? [...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla', 'kubo']
 
 await isolate()
 const hosts: Host[] = []
@@ -48,9 +48,11 @@ for (let round = 1; round <= rounds; round++)
 report()
 
 async function start(system: string, opened: AsyncDisposableStack): Promise<readonly Member[]> {
-  const members = hosts.map(host => opened.use(new Member(host, { system, replication: 2, isInMemory: false, hasDefaultKubo: true })))
+  const settings = { system, replication: 2, isInMemory: false, hasDefaultKubo: true }
+  const members = hosts.slice(0, system === 'kubo' ? 1 : memberCount).map(host => opened.use(new Member(host, settings)))
   await Promise.all(members.map(member => member.init()))
   for (const [at, member] of members.entries()) await member.start(members.slice(0, at))
+  if (system === 'kubo') return members
   const knowsAll = async (member: Member) => (await member.askPeer<unknown[]>('/monitor/metrics/freespace')).length === memberCount
   for (const member of members) await until('all members know each other', () => knowsAll(member), 120_000)
   await sleep(3_000)
@@ -62,7 +64,7 @@ async function runCases(system: string, members: readonly Member[]): Promise<voi
   const kubos = members.flatMap(({ kubo }) => kubo?.pid ?? [])
   const agent = new Agent({ keepAlive: true })
   const files: StoredFile[] = []
-  const call = (turn: number, path: string, form?: Buffer) => post(agent, members[turn % memberCount] as Member, path, form)
+  const call = (turn: number, path: string, form?: Buffer) => post(agent, members[turn % members.length] as Member, path, form)
 
   const add = async (turn: number): Promise<void> => {
     const bytes = randomBytes(fileBytes)
@@ -108,10 +110,10 @@ async function inTurns(clients: number, calls: number, one: (turn: number) => Pr
   return (performance.now() - startMs) / 1_000
 }
 
-function post(agent: Agent, { host }: Member, path: string, form?: Buffer): Promise<Buffer> {
+function post(agent: Agent, { host, peer }: Member, path: string, form?: Buffer): Promise<Buffer> {
   const headers = form && { 'content-type': `multipart/form-data; boundary=${boundary}` }
   return new Promise((resolve, reject) => {
-    const options = { agent, host: host.controlAddress, port: 9095, method: 'POST', path: `/api/v0/${path}`, headers }
+    const options = { agent, host: host.controlAddress, port: peer ? 9095 : 5001, method: 'POST', path: `/api/v0/${path}`, headers }
     const sent = request(options, async response => {
       const body = Buffer.concat(await response.toArray())
       if (response.statusCode === 200) resolve(body)
