@@ -35,7 +35,7 @@ const slow = [
   'test/e2e/**',
   // Each command is a process.
   'test/cli/**',
-  'test/docs/{backup-unit,client,https,import,operations,sites}.test.ts',
+  'test/docs/{backup-unit,client,https,import,operations,outputs,sites}.test.ts',
   'test/docker-entrypoint.test.ts',
   'test/package.test.ts',
   // Every route in every way, and the dashboard's features by clicks. `text.test.ts` opens its pages in `npm test`.

@@ -1,23 +1,29 @@
-/** Every command of the pages for operators, in their order, on machines that share nothing but the operator's working folder. */
+/**
+ * Every command of the pages for operators, in their order, on machines that share nothing but the operator's working folder.
+ * The machines have no systemd, so its commands are read as "Without systemd" in docs/operations.md says.
+ */
 
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { parseEnv } from 'node:util'
 import { TestHost } from '../support/host.ts'
-import { blocksOf, type PageBlock } from '../support/page-blocks.ts'
+import { blocksOf, type PageBlock, unprintedLines } from '../support/page-blocks.ts'
 import { freeBase } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
 /** A page goes on with the machines that the page before it has left. */
 const pages = ['operations.md', 'failures.md', 'backup.md', 'places.md']
-const pinned = 'bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy'
+/** The machines are named `peer-0` and so on, in this order. */
+const hostKeys = ['a', 'b', 'c', 'f', 'd', 'e']
+const pinned = 'QmZULkCELmmk5XNfCgTnCyFgAVxBRBXyDHGGMVoLFLiXEN'
 const kill = 'kill -9 "$(cat ~/.flotilla/pid)"'
 /** What has happened to the reader before a block, by the beginning of its commands. Each entry is used once, in this order. */
 const setUps: readonly (readonly [page: string, block: string, steps: readonly (readonly [host: string, script: string])[]])[] = [
   ['failures.md', 'flotilla peers ls', [['c', kill]]],
-  ['backup.md', 'flotilla state export --offline', [['f', kill]]],
+  ['backup.md', 'sudo -u flotilla', [['f', kill]]],
   [
     'backup.md',
     'flotilla state import --file',
@@ -27,17 +33,16 @@ const setUps: readonly (readonly [page: string, block: string, steps: readonly (
     ]
   ],
   ['backup.md', 'flotilla init', [['b', `flotilla pin ls ${pinned}`]]],
-  ['backup.md', 'kill', []],
   [
     'backup.md',
-    'kill',
+    'systemctl stop',
     [
       ['e', kill],
       ['f', kill]
     ]
   ],
   // Without a Kubo no member can take another copy, so the pin gets a maximum that can be lowered.
-  ['places.md', 'flotilla peers ls', [['a', 'flotilla pin edit --all --rmin -1 --rmax -1']]]
+  ['places.md', 'echo CLUSTER_TAGS', [['a', 'flotilla pin edit --all --rmin -1 --rmax -1']]]
 ]
 
 test('on the pages that span several machines, each block says where it runs', () => {
@@ -48,7 +53,7 @@ test('on the pages that span several machines, each block says where it runs', (
   )
 })
 
-/** Blocks that need real Kubos are left to test/e2e/backup.test.ts. */
+/** Blocks that need real Kubos are left out. `outputs.test.ts` and test/e2e/backup.test.ts run most of them. */
 function blocksWithSetUps(): readonly PageBlock[] {
   const left = [...setUps]
   const blocks = pages.flatMap(page =>
@@ -60,6 +65,7 @@ function blocksWithSetUps(): readonly PageBlock[] {
         hosts: [host],
         script,
         until: undefined,
+        state: undefined,
         isDaemon: script === 'flotilla daemon'
       }))
       return [...before, block]
@@ -74,11 +80,10 @@ test('the pages for operators work as they stand', { timeout: 400_000 }, async (
   const blocks = blocksWithSetUps()
   assert.ok(blocks.length > 40)
   const workFolder = await mkdtemp(join(tmpdir(), 'flotilla-operations-'))
-  const names = [...new Set(blocks.flatMap(({ hosts }) => hosts))]
-  const port = await freeBase(names.length)
+  const port = await freeBase(hostKeys.length)
   const hosts = new Map<string, TestHost>()
   try {
-    for (const [at, name] of names.entries()) hosts.set(name, await TestHost.open(name, { workFolder, port: port + 10 * at }))
+    for (const [at, key] of hostKeys.entries()) hosts.set(key, await TestHost.open(`peer-${at}`, { workFolder, port: port + 10 * at }))
     let said = ''
     for (const block of blocks) said = (await follow(block, hosts, said)) ?? said
   } finally {
@@ -94,28 +99,51 @@ async function follow(block: PageBlock, hosts: ReadonlyMap<string, TestHost>, sa
   const [, position = 'TERM/INDEX'] = /--accept-data-loss (\d+\/\d+)/.exec(said) ?? []
   const script = block.script
     .replace('TERM/INDEX', position)
-    // These machines have no Kubo, which is a problem.
-    .replace(/^flotilla health$/m, 'flotilla health || [ $? = 1 ]')
-    // For the same reason no copy is known, so the reader has to use the option that the page names.
-    .replace(/^flotilla peers rm PEER$/m, 'flotilla peers rm --force PEER')
-    .replace('ADDRESS', hosts.get('a')?.address ?? '')
-    .replace('PEER', /^c {2}(\S+)/m.exec(said)?.[1] ?? 'PEER')
+    // These machines have no Kubo, so no copy is known, and the reader has to use the option that the page names.
+    .replace(/^flotilla peers rm /m, 'flotilla peers rm --force ')
+    .replace('sudo -u flotilla FLOTILLA_PATH=/var/lib/flotilla ', '')
+    .replaceAll('/var/lib/flotilla', '~/.flotilla')
+    .replace('-C /var/lib flotilla', '-C ~ .flotilla')
+    .replace('-C /var/lib', '-C ~')
+    .replace('/etc/flotilla.env', '~/flotilla.env')
   const at = `${block.location}, on ${host.name}`
   if (block.isDaemon) {
-    const [, name, value = '', words = ''] = /^(?:(\w+)=(\S+) )?flotilla daemon(.*)$/.exec(script) ?? assert.fail(at)
-    await host.start(...words.split(' ').filter(word => word !== ''), name ? { [name]: value } : {})
+    assert.equal(script, 'flotilla daemon', at)
+    await host.start()
     return undefined
   }
   const run = async () => {
-    const outcome = await host.run(script)
-    if (block.until === undefined) assert.equal(outcome.code, 0, `${at}: ${outcome.out}${outcome.err}`)
-    return outcome.out + outcome.err
+    let printed = ''
+    for (const part of script.split(/^((?:systemctl|flotilla install).*)$/m).filter(part => part.trim() !== '')) {
+      if (/^(systemctl|flotilla install)/.test(part)) await controlService(host, part, said)
+      else {
+        const { code, out, err } = await host.run(part)
+        if (block.until === undefined) assert.equal(code, 0, `${at}: ${out}${err}`)
+        printed += out + err
+      }
+    }
+    return printed
   }
   let text = await run()
   if (block.until !== undefined) {
     await until(`${at} says "${block.until}"`, async () => (text.includes(block.until ?? '') ? true : void (text = await run())), 40_000)
   }
+  if (block.state === 'any') assert.deepEqual(unprintedLines(block, text), [], `${at}: ${text}`)
   // What a signal was sent to ends in its own time.
-  if (/^(kill (-9 )?"|flotilla leave)/.test(script)) await host.ended()
+  if (script === kill || script === 'flotilla leave') await host.ended()
   return text
+}
+
+/** Does what a call of `systemctl` or `flotilla install` does to the peer. @param said has the invitation that the reader pastes */
+async function controlService(host: TestHost, command: string, said: string): Promise<void> {
+  if (/^systemctl (stop|restart|disable --now) flotilla$/.test(command)) {
+    await host.stop()
+    if (!command.includes('restart')) return
+  } else if (command !== 'systemctl start flotilla') {
+    const init = command === 'flotilla install' ? '[ -e ~/.flotilla ] || flotilla init' : command.replace('install', 'init')
+    const { code, err } = await host.run(init, { stdin: /^flotilla-invitation.*/m.exec(said)?.[0] ?? '' })
+    assert.equal(code, 0, `${command}: ${err}`)
+  }
+  const { out } = await host.run('cat ~/flotilla.env')
+  await host.start(parseEnv(out) as Record<string, string>)
 }

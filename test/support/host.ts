@@ -81,6 +81,10 @@ export class TestHost implements AsyncDisposable {
     return new FlotillaClient({ address: this.#variables.FLOTILLA_HOST ?? '' })
   }
 
+  async stop(): Promise<void> {
+    await this.#daemon?.stop()
+  }
+
   async kill(): Promise<void> {
     await this.#daemon?.kill()
   }

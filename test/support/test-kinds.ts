@@ -8,7 +8,7 @@ export const withDaemons = [
   'test/cli/*.test.ts',
   'test/cli/{commands/secret,daemon/disk-space,daemon/timing,daemon/uncaught-errors}.test.ts',
   'test/cli/{install,state,up}/**',
-  'test/docs/{backup-unit,client,https,import,operations,serving,sites}.test.ts',
+  'test/docs/{backup-unit,client,https,import,operations,outputs,serving,sites}.test.ts',
   'test/{docker-entrypoint,package}.test.ts',
   'test/proxy/dashboard/**',
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
