@@ -54,7 +54,7 @@ test('the commands of the guides print what the guides show', { timeout: 400_000
   await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_DISK_METRICTTL: '1s' } })
   for (const [state, arrange] of Object.entries(states)) {
     await arrange(world)
-    for (const block of blocks) if (block.state === state) await compare(block, world, folder)
+    for (const block of blocks) if (block.state === state) await t.test(block.location, () => compare(block, world, folder))
   }
 })
 
@@ -68,9 +68,9 @@ async function compare(block: PageBlock, world: KuboWorld, folder: string): Prom
     .replaceAll('/mnt/backup', join(folder, 'backup'))
   let printed = ''
   const matches = async () => {
-    printed = await answeredOnTerminal(rest, `export HOME='${folder}'; cd; ${script}`, 'y')
+    printed = await answeredOnTerminal(rest, `export HOME='${folder}' FLOTILLA_PATH='${world.folderOf(0)}'; cd; ${script}`, 'y')
     printed = printed.replaceAll(folder, '/mnt')
     return unprintedLines(block, printed).length === 0
   }
-  await until('the output', matches, 60_000).catch(() => assert.fail(`${block.location}: ${unprintedLines(block, printed)}\n${printed}`))
+  await until('the output', matches, 60_000).catch(() => assert.fail(`not printed: ${unprintedLines(block, printed)}\n${printed}`))
 }
