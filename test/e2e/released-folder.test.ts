@@ -24,7 +24,9 @@ for (const [consensus, version] of [
   ['raft', '0.4.0'],
   ['etcd', '0.4.0'],
   ['raft', '0.5.0'],
-  ['etcd', '0.5.0']
+  ['etcd', '0.5.0'],
+  ['raft', '0.6.0'],
+  ['etcd', '0.6.0']
 ] as const) {
   const skip = reason || (consensus === 'etcd' && withoutEtcd)
   // Evidence for: Upgrade

@@ -16,10 +16,11 @@ export const releases = {
   '0.2.0': '24a1c79ed6874df561853905596d44207e986522',
   '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0',
   '0.4.0': 'f4de16157e0e1a78a6dfed95f4608b3c5275f16a',
-  '0.5.0': '0e1bb1727a61a2d496504d34b28dc3499d639c04'
+  '0.5.0': '0e1bb1727a61a2d496504d34b28dc3499d639c04',
+  '0.6.0': '5b4a2f4b2811e872ee52e1c0e121a3f336efb510'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
-export const released = releases['0.5.0']
+export const released = releases['0.6.0']
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string
