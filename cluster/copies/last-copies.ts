@@ -118,7 +118,7 @@ async function* exposedPins(peer: PeerId, parts: LastCopiesParts, { signal }: Ab
   for await (const pin of rest) if (!holds(peer, pin) && !unheld.has(pin.cid)) yield pin
 }
 
-/** The pins of which `peer` has a copy by its records. If it cannot list them, as 0.5.0 cannot, it may have any. */
+/** The pins of which `peer` has a copy by its records. If it cannot list them, it may have any. */
 async function* pinsAt(peer: PeerId, { pinset, view }: LastCopiesParts, options: Abortable): AsyncIterable<Pin> {
   let after: Cid | null = null
   do {

@@ -10,18 +10,12 @@ import type { Report } from '../reports/report.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 
-/** Add a name only once this version applies all operations of the capability. It stays while a supported release asks for it. */
-const coreCapabilities = [
-  'invitations',
-  'machines',
-  'tokens',
-  'changes',
-  'trash',
-  'minimum-everywhere',
-  'wait-available',
-  'demotion'
-] as const
+/** Add a name only once this version applies all operations of the capability. */
+const coreCapabilities = ['invitations', 'machines', 'tokens', 'changes', 'trash'] as const
 type CoreCapability = (typeof coreCapabilities)[number]
+
+/** COMPAT(0.6.0): its peers ask for these. This version only reports them. */
+const formerCapabilities = ['wait-available', 'demotion'] as const
 
 /** Each agreed table is a capability too, and is reported by its name. */
 export type Capability = CoreCapability | Table
@@ -44,7 +38,7 @@ export class Capabilities {
 
   constructor(parts: CapabilitiesParts) {
     this.#parts = parts
-    this.names = [...coreCapabilities, ...parts.pinset.tables.map(({ name }) => name)]
+    this.names = [...coreCapabilities, ...formerCapabilities, ...parts.pinset.tables.map(({ name }) => name)]
     const repeated = this.names.find((name, at) => this.names.indexOf(name) !== at)
     if (repeated !== undefined) throw new Error(`the name of the table ${repeated} is that of another capability`)
   }
@@ -52,12 +46,6 @@ export class Capabilities {
   /** Whether {@link require} would pass. */
   has(capability: Capability): boolean {
     return this.#lacking(capability).length === 0
-  }
-
-  /** The names of the members whose last report lacks the capability. Unlike {@link has}, this leaves out those that have not reported. */
-  olderMembers(capability: Capability): readonly string[] {
-    const reported = this.#lacking(capability).filter(({ id }) => this.#parts.reportOf(id) !== undefined)
-    return reported.map(({ id, name }) => name || id).toSorted()
   }
 
   /**

@@ -57,8 +57,6 @@ export interface ReplacementParts {
   readonly candidates: () => readonly Candidate[]
   readonly isConnected: (peer: PeerId) => boolean
   readonly reportOf: (peer: PeerId) => Pick<Report, 'away'> | undefined
-  /** The members whose version demotes nobody. */
-  readonly olderMembers: () => readonly string[]
   readonly lastCopies: (peer: PeerId, options: LastCopiesOptions) => Promise<LastCopies>
   readonly invitations: Pick<Invitations, 'noteReplaced' | 'noteReturned'>
   readonly rejoin: Pick<Rejoin, 'wasRemoved'>
@@ -195,8 +193,7 @@ export class Replacement {
     const { me, consensus, storeCheck, pinset, duties, lastCopies, invitations, onChange, emit } = this.#parts
     const { id, name } = former
     await invitations.noteReplaced(former, { signal })
-    // With an older leader, the vote ends with the removal.
-    if (this.#parts.olderMembers().length === 0) await consensus.demoteReplaced?.(id, { signal })
+    await consensus.demoteReplaced?.(id, { signal })
     await duties.inherit(me.id, { from: id, signal })
     // Kubo may be starting too, and it may have the copies of the former member.
     if (!this.#isKuboMeasured) return

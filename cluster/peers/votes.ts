@@ -24,8 +24,6 @@ export interface VotesParts {
   readonly dutyOf: (peer: PeerId) => MachineDuty
   /** Whether this peer has ever had a report from the member. */
   readonly hasReported: (peer: PeerId) => boolean
-  /** The names of the members that have reported a version which demotes nobody. */
-  readonly olderMembers: () => readonly string[]
   /** `flotilla.demote_silent_voters`. */
   readonly isEnabled: () => boolean
   readonly emit: EmitEvent
@@ -44,10 +42,7 @@ export class Votes {
 
   /** Why no voter is demoted, as the end of a sentence. `undefined` if silent ones are. */
   get obstacle(): string | undefined {
-    const { isEnabled, olderMembers } = this.#parts
-    if (!isEnabled()) return 'because flotilla.demote_silent_voters is false'
-    const older = olderMembers()
-    return older.length === 0 ? undefined : `until ${older.join(', ')} ${older.length === 1 ? 'is' : 'are'} upgraded`
+    return this.#parts.isEnabled() ? undefined : 'because flotilla.demote_silent_voters is false'
   }
 
   readonly worker: Worker = { name: 'votes', intervalMs: 1_000, work: signal => this.#adjust(signal) }

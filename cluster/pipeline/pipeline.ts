@@ -155,9 +155,8 @@ export class Pipeline {
     const { clock } = this.#parts
     this.#members = this.#readMembers()
     for (const [peer, { untilMs }] of this.#receivers) {
-      // COMPAT(0.5.0): such a receiver keeps only the reserve of its disk.
-      const obstacle = this.#outageOf(peer) ?? (this.#members.get(peer)?.freeBytes === 0 ? 'is full' : undefined)
-      if (obstacle !== undefined) this.#fail(peer, `it ${obstacle}`)
+      const outage = this.#outageOf(peer)
+      if (outage !== undefined) this.#fail(peer, `it ${outage}`)
       else if (clock.monotonicMs() > untilMs) this.#drop(peer)
     }
     // A frozen member is reported long before a read from it times out.

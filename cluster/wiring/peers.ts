@@ -84,9 +84,6 @@ export function buildPeers(
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => pinset.hasCalls,
       trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
-      'minimum-everywhere': () => false,
-      'wait-available': () => false,
-      demotion: () => false
     }
   })
   const duties = new MachineDuties({ consensus, pinset, capabilities, time, emit, requireState })
@@ -127,7 +124,6 @@ export function buildPeers(
     clock
   })
   const candidates = () => roster.candidates
-  const olderMembers = () => capabilities.olderMembers('demotion')
   const rejoin = new Rejoin({ network, consensus, onRejoined, clock, log })
   const replacement = new Replacement(
     {
@@ -139,7 +135,6 @@ export function buildPeers(
       candidates,
       isConnected,
       reportOf: peer => monitor.of(peer)?.report,
-      olderMembers,
       lastCopies,
       invitations,
       rejoin,
@@ -154,7 +149,6 @@ export function buildPeers(
     awayMs: peer => absences.of(peer),
     dutyOf: peer => duties.of(peer),
     hasReported: peer => (monitor.of(peer) ?? storedTags.of(peer)) !== undefined,
-    olderMembers,
     isEnabled: () => settings.demotesSilentVoters,
     emit,
     log

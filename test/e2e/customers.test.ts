@@ -1,4 +1,4 @@
-/** The life of a customer on real peers with real Kubos, by the commands of docs/customers.md, and beside the last release. */
+/** The life of a customer on real peers with real Kubos, by the commands of docs/customers.md. */
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -9,7 +9,6 @@ import { parseCid } from '../../src/text/codec.ts'
 import { inline } from '../support/cids.ts'
 import { start } from '../support/command.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
-import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -112,31 +111,4 @@ describe('customers of a running cluster', () => {
     assert.match(await flotilla('status', near), /All your pins have their copies/)
     assert.equal(await flotilla('status --shortage short', near), '')
   })
-})
-
-const reason = (await isKnown(releases['0.2.0'])) ? false : 'the commit of 0.2.0 is not in this clone'
-
-test('a peer of 0.2.0 ignores no option, and its tokens can be changed once all members are upgraded', { skip: reason }, async () => {
-  await using cluster = await LocalCluster.start({ peers: 2, program: await releasedProgram(releases['0.2.0']) })
-  await using client = cluster.client(0)
-  const { token } = await until('a token', () => client.addToken('ann', { prefix: 'ann/', pinsMax: 5 }).catch(() => undefined))
-  const calls = [
-    () => client.addToken('capped', { prefix: 'capped/', copiesMax: 1 }),
-    () => client.changeToken('ann', { pinsMax: 9 }),
-    () => client.rotateToken('ann'),
-    () => collect(client.removeCustomer('ann'))
-  ]
-  for (const number of [0, 1]) {
-    for (const call of calls) await assert.rejects(call, error => isFault(error, 'older_peers'), `${call}`)
-    assert.deepEqual(
-      (await client.tokens()).map(({ name, pinsMax }) => [name, pinsMax]),
-      [['ann', 5]]
-    )
-    await cluster.terminate(number)
-    cluster.restart(number)
-    await cluster.settled()
-  }
-  await client.changeToken('ann', { pinsMax: 9 })
-  await using ann = new FlotillaClient({ address: cluster.peer(1).rest, token: token.reveal() })
-  await until('the other peer has it', async () => (await ann.caller().catch(() => undefined))?.pinsMax === 9)
 })

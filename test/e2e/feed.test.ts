@@ -8,8 +8,6 @@ import { findChromium, TestPage } from '../support/chromium.ts'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
 import { FeedCopy } from '../support/feed-copy.ts'
-import { LocalCluster } from '../support/local-cluster.ts'
-import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
@@ -153,32 +151,4 @@ test('a list that is kept by the feed stays right while its peer is killed, and 
   await until('all copies are right', async () => (await wrong()).length === 0, 20_000).catch(async () =>
     assert.deepEqual(await wrong(), [])
   )
-})
-
-const unknown = (await isKnown(releases['0.1.0'])) ? false : 'the commit of version 0.1.0 is not in this clone'
-
-test('beside peers of version 0.1.0, the feed reports the pins, and names the peers whose copies it cannot report', {
-  timeout: 240_000,
-  skip: unknown
-}, async () => {
-  await using cluster = await LocalCluster.start({ peers: 2, program: await releasedProgram(releases['0.1.0']) })
-  await cluster.terminate(1)
-  cluster.restart(1)
-  await using client = new FlotillaClient({ address: [0, 1].map(number => cluster.peer(number).rest) })
-  await cluster.settled()
-  // The first address is a peer that does not know the call.
-  await using copy = new FeedCopy(client)
-  await until('the lists are read', () => copy.place !== '' || copy.failure)
-  const cid = inline('beside older peers')
-  await client.pin(cid)
-  await until(
-    'the pin, and its copy on the new peer',
-    () => copy.pins.has(cid) && copy.copies.get(`${cid} ${cluster.peer(1).id}`) === 'pinned'
-  )
-  // Just after its start the new peer may name itself too, for example if it knows no leader yet.
-  await until('only the older peer is missing', () => {
-    const place = copy.latest.get('place')
-    const missing = place?.kind === 'place' ? place.missing.map(({ kind, peerName }) => `${kind} ${peerName}`) : []
-    return missing.toSorted().join() === 'copy peer-0'
-  })
 })

@@ -226,39 +226,3 @@ describe('a full-stop upgrade', { concurrency: true }, () => {
     })
   }
 })
-
-test('a member of 0.2.0 that was left running is sent no operation that it does not know', { skip: reason, timeout: 240_000 }, async () => {
-  await using world = await World.open('raft')
-  await world.start(0, 'old')
-  await world.start(1, 'old')
-  const { client, rest } = world.peer(0)
-  const { token } = await until('a token', () => client.addToken('ann', { prefix: 'ann/' }).catch(() => undefined), timeoutMs)
-  await using ann = new FlotillaClient({ address: rest, token: token.reveal() })
-  await ann.pin(shared, { name: 'ann/site' })
-
-  await world.start(0, 'new', { CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
-  const refusal = { code: 'older_peers', message: /once every member has a version that knows of it: upgrade peer-1/ }
-  const [page = assert.fail('no state was saved')] = await collect(client.saveState())
-  for (const call of [
-    () => client.deny(testCid('denied'), { reason: 'a test' }),
-    () => client.checkName('books'),
-    () => client.restoreState(page),
-    () => client.expectBackups(null),
-    () => client.planBalance(),
-    () => client.startBalance()
-  ])
-    await assert.rejects(call, refusal, `${call}`)
-  await assert.rejects(client.unpin(shared), {
-    ...refusal,
-    message: /not removed: flotilla.unpin_delay needs the trash, .*: upgrade peer-1/
-  })
-
-  await world.start(0, 'new')
-  assert.match((await start(['pin', 'rm', shared, '--host', rest])).err, /^This removes 1 request of ann\..*The trash has not kept this/s)
-  assert.deepEqual(await collect(world.peer(1).client.allocations({ consistency: 'linearizable' })), [])
-  await until(
-    'the removal has an event',
-    async () => (await collect(client.events())).some(({ text }) => text.includes('cannot be restored')),
-    timeoutMs
-  )
-})

@@ -106,8 +106,6 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
     if (number < 2) await checkTablesInMixedCluster(cluster, number)
     // It is large enough for a pipeline, which runs through old and new peers.
     await upload(0, randomBytes(3 << 20).toString('hex'))
-    const set = { pin_wait: 'available' }
-    if (number < 2) await assert.rejects(client.changeConfig({ set }), /once every member has a version.*peer-2/)
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
   await ofSite(2, client => client.unpin(owned))

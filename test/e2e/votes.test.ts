@@ -5,7 +5,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cid, Overview } from '../../src/types.ts'
 import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
-import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
@@ -94,28 +93,4 @@ test('a member whose Kubo is lost keeps its vote, and so does a silent one while
     peers.filter(({ isVoter }) => !isVoter).map(({ name }) => name),
     ['peer-3']
   )
-})
-
-const withoutRelease = !(await isKnown(releases['0.5.0'])) && 'this clone has no history'
-
-test('no vote is taken beside a peer of 0.5.0, and one that was demoted gets its vote back', {
-  timeout: 400_000,
-  skip: withoutRelease
-}, async () => {
-  const command = [process.execPath, await releasedProgram(releases['0.5.0']), 'daemon'] as const
-  await using world = await DaemonWorld.open({ spare: ['kubo-3'], variables })
-  await world.start(3, { command })
-  await settled(world.peers)
-  await world.kill(3)
-  await overviewWith(world, 'health says why', ({ problems }) => problems.some(text => text.includes('until peer-3 is upgraded')))
-  await sleep(5_000)
-  assert.equal((await world.peer(0).client.overview()).voters, 4)
-
-  // Peers that have started since do not know its version.
-  for (const number of [0, 1, 2]) await world.kill(number)
-  await Promise.all([0, 1, 2].map(number => world.start(number)))
-  await overviewWith(world, 'it is demoted', ({ voters }) => voters === 3)
-  await world.start(3, { command })
-
-  await overviewWith(world, 'it votes again', ({ votersReached }) => votersReached === 4)
 })

@@ -143,7 +143,7 @@ export class Members implements AsyncDisposable {
     })
     listCopies.serve(rpc, () => {
       if (this.listsCopies) return { cids: [...kubo], next: null }
-      throw new Error('0.5.0 does not serve this call')
+      throw new Error('the records cannot be read')
     })
     const removal: PeerRemoval = new PeerRemoval({
       giveUpCopiesOf: async () => ({ count: 0, named: [] }),

@@ -9,7 +9,7 @@ import { type AgreedBackups, backupTable } from './backup-table.ts'
 import type { LedgerParts } from './ledger.ts'
 import { type AgreedTarget, targetTable } from './target-table.ts'
 
-type Parts = Pick<LedgerParts, 'pinset' | 'capabilities' | 'nowMs'>
+type Parts = Pick<LedgerParts, 'pinset' | 'nowMs'>
 
 interface WatchedTarget extends AgreedTarget {
   readonly id: string
@@ -46,8 +46,8 @@ export function backupProblems(parts: Parts): readonly DetectedProblem[] {
   const ofTargets = targets.flatMap(target => [...targetProblems(target, nowMs)])
   const hasAllRuns = [...parts.pinset.table(targetTable).values()].some(({ last }) => last.endedAt >= (status.last?.endedAt ?? 0))
   if (hasAllRuns && targets.length > 0) return ofTargets
-  // COMPAT(0.3.0): its command names no target, and beside its peers the rows of the targets cannot be kept up to date.
-  return [...clusterProblems(status, nowMs), ...(parts.capabilities.has(targetTable) ? ofTargets : [])]
+  // COMPAT(0.3.0): its command names no target.
+  return [...clusterProblems(status, nowMs), ...ofTargets]
 }
 
 export function backupNotes(parts: Parts): readonly string[] {

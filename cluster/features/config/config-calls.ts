@@ -86,9 +86,6 @@ export class ConfigCalls {
     const { keys } = this.#settings
     const after = withChanges(before, changes, keys)
     this.#parts.capabilities.require(configTable, 'a setting can be changed for the whole cluster')
-    // COMPAT(0.5.0): it ignores this value, and its calls would return with fewer copies than the operator has asked for.
-    if (changes.some(({ path, text }) => path === keys.pinWait.path && text === 'available'))
-      this.#parts.capabilities.require('wait-available', 'pin_wait can be set to available')
     if (changes.some(({ path }) => path === keys.isTokenRequired.path)) this.#parts.guard.checkPolicy(readConfig(after, keys).policy)
     return Object.keys(after).length === 0 ? undefined : after
   }

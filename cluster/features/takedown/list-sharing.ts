@@ -7,7 +7,7 @@
  */
 import { z } from 'zod'
 import { blockCid } from '../../../src/blocks/cids.ts'
-import { isFault, messageOf } from '../../../src/errors.ts'
+import { messageOf } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable, Tasks } from '../../../src/runtime/lifetime.ts'
@@ -19,7 +19,6 @@ import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { binaryCid, type Decoded, endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { MemberKubos } from '../../tracker/overdue/supplier.ts'
 import { BlockLists, type ListStore } from './block-lists.ts'
 import { presenceOf } from './block-remover.ts'
 import { blockKey, denyTable } from './deny-table.ts'
@@ -30,7 +29,6 @@ export interface ListSharingParts {
   readonly pinset: Pick<Pinset, 'table'>
   readonly blocks: Pick<LocalBlocks, 'stat'>
   readonly members: () => readonly { readonly id: PeerId; readonly isAlive: boolean }[]
-  readonly memberKubos: Pick<MemberKubos, 'sizesAt'>
   /** Whether blocks are arriving by a pipeline. */
   readonly isReceiving: () => boolean
   /** Has the blocks of another member's list removed here. */
@@ -143,11 +141,11 @@ export class ListSharing {
   }
 
   async #deliver(peer: PeerId, denied: Cid, delivery: Delivery, options: Abortable): Promise<void> {
-    const { clock, log } = this.#parts
+    const { rpc, clock, log } = this.#parts
     try {
       for await (const blocks of batches(this.#lists.read({ list: blockKey(denied) }), pageMax)) {
         const offered = { denied, cids: blocks.map(({ cid }) => cid), ageMs: clock.monotonicMs() - delivery.sinceMs }
-        if (!(await this.#offer(peer, offered, options))) return
+        if (!(await offerPage.call(rpc, peer, offered, options))) return
       }
       delivery.taken.add(peer)
     } catch (error) {
@@ -156,19 +154,6 @@ export class ListSharing {
       delivery.retryAtMs.set(peer, clock.monotonicMs() + this.#backoffMs(delivery))
       this.#sending.delete(peer)
       this.#wakeup.wake()
-    }
-  }
-
-  /** @returns whether the member needs this page no more */
-  async #offer(peer: PeerId, offered: Decoded<typeof page>, options: Abortable): Promise<boolean> {
-    const { rpc, memberKubos } = this.#parts
-    try {
-      return await offerPage.call(rpc, peer, offered, options)
-    } catch (error) {
-      if (!isFault(error, 'not_ready')) throw error
-      // COMPAT(0.5.0): such a member takes no lists. If its Kubo has any of the blocks, it gets the list after its upgrade.
-      for await (const _ of memberKubos.sizesAt(peer, offered.cids.map(blockCid), options)) return false
-      return true
     }
   }
 

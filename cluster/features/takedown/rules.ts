@@ -154,8 +154,7 @@ export class Rules {
     multihashes: readonly Uint8Array[],
     { silent, signal }: { readonly silent: Set<PeerId> } & Abortable
   ): Promise<readonly (readonly string[])[] | undefined> {
-    // COMPAT(0.5.0): such a member says that it does not serve the call, and has no lists for others.
-    const fallback = (error: unknown): undefined => void (isFault(error, 'not_ready') || silent.add(peer))
+    const fallback = (): undefined => void silent.add(peer)
     return silent.has(peer) ? undefined : awaitedOf.callOr(this.#parts.rpc, peer, multihashes, { signal, fallback })
   }
 
@@ -202,7 +201,7 @@ export class Rules {
   }
 }
 
-const lacksList = 'it may have blocks below the denied one, and has not taken their list yet; a peer of 0.5.0 does so after its upgrade'
+const lacksList = 'it may have blocks below the denied one, and has not taken their list yet'
 const unanswered: LocalDenyState = { state: 'unknown', detail: 'it does not answer', keptBy: [], checkedAt: null }
 
 function gapsOf(members: readonly SearchedMember[]): Pick<DenyPreview, 'unindexed' | 'unsearched'> {

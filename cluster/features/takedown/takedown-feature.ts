@@ -54,7 +54,6 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     tasks,
     clock,
     log,
-    memberKubos: core.content.blocks,
     isReceiving: () => core.pipelines.receiver.isBusy,
     onList: (rule, cids) => takedown.onList(rule, cids)
   })

@@ -114,9 +114,7 @@ export function unconnectedKubos(answering: Peers, reportOf: ReportOf): Detected
 
 /** Whether the Kubo of `peer` is outside the private swarm of `other`, by the verdict of `peer`. */
 export function lacksKeyOf(peer: PeerId, other: PeerId, reportOf: ReportOf): boolean {
-  const { keyedMembers, kuboSwarm } = reportOf(peer) ?? {}
-  // COMPAT(0.5.0): such a peer reports only the kind of its Kubo.
-  return keyedMembers?.includes(other) ?? (kuboSwarm === 'public' && reportOf(other)?.kuboSwarm === 'private')
+  return reportOf(peer)?.keyedMembers?.includes(other) ?? false
 }
 
 /** Sentences about settings that can keep the Kubos of `peers` from connecting directly. */

@@ -17,9 +17,6 @@ function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'feat
     reportOf: peer => reports[peer],
     pinset: { tables: [], table: () => assert.fail() },
     isInUse: {
-      'minimum-everywhere': () => false,
-      'wait-available': () => false,
-      demotion: () => false,
       invitations: () => isInUse,
       machines: () => false,
       tokens: () => false,

@@ -22,9 +22,6 @@ function writerOf({ id, consensus, pinset }: TestPeer | EtcdPeer, reported?: rea
     members: () => consensus.members,
     reportOf: () => (reported === null ? undefined : { version: 'old', features: [...(reported ?? capabilities.names)] }),
     isInUse: {
-      'minimum-everywhere': () => false,
-      'wait-available': () => false,
-      demotion: () => false,
       invitations: no,
       machines: no,
       tokens: no,

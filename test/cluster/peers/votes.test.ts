@@ -15,7 +15,6 @@ test('maintenance and a short absence cost no vote, and neither a former self no
     awayMs: id => (id === 'rebooting' ? 59_000 : 60_000),
     dutyOf: id => (id === 'announced' ? 'maintenance' : 'full'),
     hasReported: id => id !== 'never ran',
-    olderMembers: () => [],
     isEnabled: () => true,
     emit() {},
     log: openLog({ level: 'silent', name: 'peer' })

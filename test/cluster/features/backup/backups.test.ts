@@ -498,13 +498,8 @@ test('mistyped targets are limited in number, push out no real one, and stop bei
   assert.deepEqual(cluster.problems, ['backups-stopped'])
 })
 
-test('beside a member of 0.3.0 only the last run counts, as does that of a command which names no target', async () => {
+test('the run of a command that names no target, as that of 0.3.0, counts if it is the last', async () => {
   await using cluster = await Cluster.empty()
-  const { capabilities } = cluster.parts
-  capabilities.has = capability => capability === backupTable
-  await cluster.api.reportBackup({ ...failedRun, targetId: local })
-  assert.deepEqual([cluster.problems, backupStatus(cluster.parts).targets], [['backup-incomplete'], undefined])
-  capabilities.has = () => true
   await cluster.api.reportBackup({ ...goodRun, targetId: local })
   cluster.nowMs++
   await cluster.api.reportBackup({ ...goodRun, isComplete: false })

@@ -28,9 +28,6 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
       versions.has(peer) ? { version: versions.get(peer) ?? '', features: ['invitations'] } : { version: '2', features: ['tokens'] },
     pinset,
     isInUse: {
-      'minimum-everywhere': () => false,
-      'wait-available': () => false,
-      demotion: () => false,
       invitations: () => false,
       machines: () => false,
       tokens: () => pinset.tokens.byName.size > 0,

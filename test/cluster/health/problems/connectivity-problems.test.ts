@@ -53,7 +53,7 @@ test('a Kubo without swarm.key is named only beside one that has it', () => {
   const reports = { 'id-ann': { kuboSwarm: 'public' }, 'id-bob': { kuboSwarm: 'unknown' } } as const
   assert.deepEqual(sentencesOf(reports), [])
   assert.match(
-    sentencesOf({ ...reports, 'id-carl': { kuboSwarm: 'private' } }).join(),
+    sentencesOf({ ...reports, 'id-ann': { kuboSwarm: 'public', keyedMembers: ['id-carl'] }, 'id-carl': { kuboSwarm: 'private' } }).join(),
     /^The Kubo of ann has no swarm.key.* swarm of carl,/
   )
 })
