@@ -38,9 +38,13 @@ const slow = [
   'test/docs/{backup-unit,client,https,import,operations,outputs,sites}.test.ts',
   'test/docker-entrypoint.test.ts',
   'test/package.test.ts',
-  // Every route in every way, and the dashboard's features by clicks. `text.test.ts` opens its pages in `npm test`.
+  // Every route in every way.
   'test/proxy/every-route.test.ts',
-  'test/proxy/dashboard/{backup,clicks,names,owners,reverse-proxy,takedown,transfers}.test.ts',
+  // Chromium, Prometheus, Caddy, nginx and systemd run on real time, and differ from machine to machine.
+  'test/proxy/dashboard/{backup,capacity,clicks,names,owners,reverse-proxy,takedown,text,transfers}.test.ts',
+  'test/proxy/metrics/alerts.test.ts',
+  'test/docs/{production,serving}.test.ts',
+  'test/src/under-a-path.test.ts',
   // Real etcds that are killed, cut off, restored and filled.
   'test/cluster/consensus/{etcd/**,promises.test.ts}',
   // Simulations. `npm test` runs a few seeds in their place.

@@ -15,7 +15,7 @@ import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { openLog } from '../../src/runtime/log.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Port } from '../../src/types.ts'
-import { EtcdServers } from '../support/etcd.ts'
+import { EtcdServers, leaseSettings } from '../support/etcd.ts'
 import { freeBase } from '../support/ports.ts'
 import { partsOf } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
@@ -185,7 +185,8 @@ export class ModelCluster implements AsyncDisposable {
       CLUSTER_REPLICATIONFACTORMAX: String(defaultCopies[1]),
       // A busy machine must not cause an election in the middle of a step, whose outcome would then be unknown.
       CLUSTER_RAFT_HEARTBEATTIMEOUT: '2s',
-      ...(this.#endpoints.length > 0 && { CLUSTER_ETCD_ENDPOINTS: this.#endpoints.join() })
+      ...(this.#endpoints.length > 0 && { CLUSTER_ETCD_ENDPOINTS: this.#endpoints.join() }),
+      ...(this.#endpoints.length > 0 && leaseSettings.lease && { CLUSTER_ETCD_LEASE: leaseSettings.lease })
     }
   }
 

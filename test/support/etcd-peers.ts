@@ -18,6 +18,7 @@ import { seededRandom } from './long-run.ts'
 import { MemoryNetwork } from './memory-rpc.ts'
 import { newcomer, peerId } from './newcomer.ts'
 import { timeOf } from './pin-parts.ts'
+import { until } from './until.ts'
 
 const nextRandom = seededRandom()
 
@@ -126,6 +127,14 @@ export class EtcdPeers implements AsyncDisposable {
       throw error
     }
     return peer
+  }
+
+  /** Starts peers, and waits until each has its lease. A change that is proposed before that is refused. */
+  async startReady(...numbers: number[]): Promise<void> {
+    for (const number of numbers) {
+      const { consensus } = await this.start(number)
+      await until(`peer ${number} is ready`, () => consensus.isReady)
+    }
   }
 
   get(number: number): EtcdPeer {

@@ -1,13 +1,15 @@
 /** Real members of etcd on this machine. Tests that need them are skipped where the program is missing. */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
+import { subscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
+import type { ClientHttp2Stream, OutgoingHttpHeaders } from 'node:http2'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { EtcdSettings } from '../../cluster/consensus/etcd/settings.ts'
 import { EtcdLinks } from './etcd-links.ts'
-import { followRealTime } from './idle-time.ts'
+import { holdTime } from './idle-time.ts'
 import { killOnExit } from './kill-on-exit.ts'
 import { freeBase } from './ports.ts'
 import { sendSignal } from './send-signal.ts'
@@ -25,6 +27,19 @@ export const withoutEtcd: string | false = (() => {
     return 'etcd or etcdctl is not installed'
   }
 })()
+
+const isTimeVirtual = process.env.TEST_CLOCK === 'virtual'
+/** etcd ends a lease in real time. Peers on virtual time renew it later than that on a busy machine, so theirs must outlast the test. */
+export const leaseSettings: { readonly lease?: string } = isTimeVirtual ? { lease: '1h' } : {}
+
+// Virtual time waits for the answer to each call, because a peer that gets none for a second takes etcd for unreachable.
+if (isTimeVirtual)
+  subscribe('http2.client.stream.start', message => {
+    const { stream, headers } = message as { stream: ClientHttp2Stream; headers: OutgoingHttpHeaders }
+    if (!/^\/etcdserverpb\.(?!Watch)/.test(String(headers[':path']))) return
+    const held = holdTime()
+    stream.once('close', () => held[Symbol.dispose]())
+  })
 
 /** What can be wrong with one member: it does not reach the others, its process stands still, or its clients do not reach it. */
 export const memberFaults = ['cut off', 'frozen', 'unreachable'] as const
@@ -46,8 +61,6 @@ export class EtcdServers implements AsyncDisposable {
   #links: EtcdLinks | undefined
   readonly #words: readonly string[]
   readonly #scheme: string
-  /** Leases expire in real time, so the peers must renew them in real time. */
-  readonly #realTime = followRealTime()
 
   private constructor(folder: string, members: Member[], { words, scheme }: { words: readonly string[]; scheme: string }) {
     this.#folder = folder
@@ -102,7 +115,7 @@ export class EtcdServers implements AsyncDisposable {
       keyFile: null,
       user: '',
       password: null,
-      leaseMs: 2_000
+      leaseMs: isTimeVirtual ? 3_600_000 : 2_000
     }
   }
 
@@ -230,7 +243,6 @@ export class EtcdServers implements AsyncDisposable {
       await this.kill(at, 'SIGCONT')
       await this.kill(at)
     }
-    this.#realTime[Symbol.dispose]()
     await this.#links?.[Symbol.asyncDispose]()
     await rm(this.#folder, { recursive: true, force: true })
   }

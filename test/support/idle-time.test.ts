@@ -1,11 +1,12 @@
 /** These tests need the virtual time that the runner starts. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { scrypt } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { setImmediate as nextTask, setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { followRealTime } from './idle-time.ts'
+import { followRealTime, holdTime } from './idle-time.ts'
 
 const stall = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
@@ -46,7 +47,18 @@ test('a timer also fires in a process that is never idle', async () => {
   assert.ok(timeout.aborted)
 })
 
-test('a stall counts while a fixture needs real time', async () => {
+test('no timeout fires while time is held for another program', async () => {
+  const timeout = AbortSignal.timeout(20)
+  {
+    using _held = holdTime()
+    await promisify(execFile)(process.execPath, ['--eval', 'setTimeout(() => {}, 100)'])
+    assert.equal(timeout.aborted, false)
+  }
+  await sleep(20)
+  assert.equal(timeout.aborted, true)
+})
+
+test('a stall counts while a test needs real time', async () => {
   using _realTime = followRealTime()
   const beganMs = performance.now()
   stall(100)

@@ -26,6 +26,8 @@ let wallOffsetMs = 0
 /** The real time at which `nowMs` last advanced. */
 let realMsAtStep = Date.now()
 const realTimeUsers = new Set<Disposable>()
+/** Work that another program does for this process. */
+const outsideJobs = new Set<Disposable>()
 /** The pending timers, by the time at which they are due. */
 const pending = new Map<number, Set<Timer>>()
 /** The pending timers that keep the process alive, and the real timer that does it for them. */
@@ -73,11 +75,18 @@ export function resetWallClock(): void {
   wallOffsetMs = real.wallMs() - nowMs
 }
 
-/** Until disposal, time also passes while the process is busy. A fixture needs this if its program has timeouts of its own. */
+/** Until disposal, time also passes while the process is busy. A test needs this if its subject is a stall. */
 export function followRealTime(): Disposable {
   const user: Disposable = { [Symbol.dispose]: () => void realTimeUsers.delete(user) }
   realTimeUsers.add(user)
   return user
+}
+
+/** Until disposal, the process counts as busy, as during a job in the thread pool. So a slow program that it waits for fires no timeout. */
+export function holdTime(): Disposable {
+  const job: Disposable = { [Symbol.dispose]: () => void outsideJobs.delete(job) }
+  outsideJobs.add(job)
+  return job
 }
 
 /**
@@ -117,7 +126,7 @@ function endStepWhenIdle(): void {
   const look = () => {
     const { events } = performance.nodeTiming.uvMetricsInfo
     const active = process.getActiveResourcesInfo()
-    const isPoolBusy = jobs.size > 0 || active.some(type => /^(FSReq|CloseReq)/.test(type))
+    const isPoolBusy = jobs.size + outsideJobs.size > 0 || active.some(type => /^(FSReq|CloseReq)/.test(type))
     quietTurns = isPoolBusy || events !== eventsBefore || active.includes('Immediate') ? 0 : quietTurns + 1
     eventsBefore = events
     const workedMs = (operations - operationsBefore) / operationsPerMs

@@ -36,7 +36,7 @@ function writerOf({ id, consensus, pinset }: TestPeer | EtcdPeer, reported?: rea
 async function startThree(peers: Peers): Promise<void> {
   peers.tables = [counterTable]
   if (peers instanceof TestPeers) return three(peers)
-  for (const number of [1, 2, 3]) await peers.start(number)
+  await peers.startReady(1, 2, 3)
 }
 
 for (const [engine, open, skip] of [

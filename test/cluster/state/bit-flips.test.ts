@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { canLoad, findRocksDb } from '../../../cluster/state/store/rocksdb.ts'
 import { messageOf } from '../../../src/errors.ts'
-import { EtcdServers, withoutEtcd } from '../../support/etcd.ts'
+import { EtcdServers, leaseSettings, withoutEtcd } from '../../support/etcd.ts'
 import { inputCount, seededRandom } from '../../support/long-run.ts'
 import { rocksDbFolder } from '../../support/optional-programs.ts'
 import { StoredPeers } from '../../support/stored-peers.ts'
@@ -73,6 +73,7 @@ test('so does one in RocksDB', { skip: withoutRocksDb }, async () => {
 
 test('so does one in a mirror of etcd', { skip: withoutEtcd }, async () => {
   await using etcd = await EtcdServers.start()
-  await using peers = await StoredPeers.open({ peers: 3, file: { consensus: { etcd: { endpoints: etcd.endpoints } } } })
+  const consensus = { etcd: { endpoints: etcd.endpoints, ...leaseSettings } }
+  await using peers = await StoredPeers.open({ peers: 3, file: { consensus } })
   await tryFlips(peers, few)
 })

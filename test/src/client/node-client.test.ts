@@ -282,7 +282,7 @@ test('nginx hands on each line as it comes', { skip: !nginx && 'nginx is not ins
   await using client = new FlotillaClient({ address: `/unix${proxy.socketOf(port)}` })
   subject.cluster.hold(cid)
   await client.pin(cid)
-  const steps = client.follow(cid, { signal: AbortSignal.timeout(5_000) })[Symbol.asyncIterator]()
+  const steps = client.follow(cid)[Symbol.asyncIterator]()
   assert.equal((await steps.next()).value?.done, false)
   subject.cluster.release(cid)
   assert.equal((await collect({ [Symbol.asyncIterator]: () => steps })).at(-1)?.done, true)

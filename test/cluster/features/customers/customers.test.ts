@@ -129,7 +129,7 @@ for (const engine of ['raft', 'etcd'] as const) {
     before(async () => {
       peers = engine === 'raft' ? await TestPeers.open() : await EtcdPeers.open()
       if (peers instanceof TestPeers) await three(peers)
-      else for (const number of [1, 2]) await peers.start(number)
+      else await peers.startReady(1, 2)
       one = world.partsOf(peers.get(1))
       other = world.partsOf(peers.get(2))
     })

@@ -106,7 +106,7 @@ for (const engine of ['raft', 'etcd'] as const) {
       const world = new World()
       const peers = engine === 'raft' ? await TestPeers.open() : await EtcdPeers.open()
       if (peers instanceof TestPeers) await three(peers)
-      else for (const number of [1, 2]) await peers.start(number)
+      else await peers.startReady(1, 2)
       const [one, other] = [world.partsOf(peers.get(1)), world.partsOf(peers.get(2))]
       return { world, one, other, [Symbol.asyncDispose]: () => peers[Symbol.asyncDispose]() }
     }

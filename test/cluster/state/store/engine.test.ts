@@ -9,8 +9,6 @@ import { openStore } from '../../../../cluster/state/store/open-store.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { bytes, put, rows, text } from '../../../support/store.ts'
 
-// Real time: the store measures how long a synchronous read blocks the process.
-
 /** An engine in memory of which only writing matters. */
 function bindingOf(batch: Binding['batch'], rest: Partial<Binding> = {}): Binding {
   return {
@@ -130,14 +128,14 @@ test('rows of a store that could not write what waited are an error, never a lis
   ])
 })
 
-test('a synchronous read that waits for the disk moves reads to the thread pool for a while', async () => {
+test('a synchronous read that waits for the disk moves reads to the thread pool for a while', async t => {
   const asked: string[] = []
-  let isSlow = true
+  let nowMs = 0
+  t.mock.method(performance, 'now', () => nowMs)
   const binding = bindingOf(async () => {}, {
     getNow() {
       asked.push('here')
-      const end = performance.now() + (isSlow ? 6 : 0)
-      while (performance.now() < end);
+      nowMs += 6
       return undefined
     },
     async getMany(keys) {
@@ -147,9 +145,10 @@ test('a synchronous read that waits for the disk moves reads to the thread pool 
   })
   await using store = new GroupCommitStore(binding)
   await store.get(bytes('a'))
-  isSlow = false
   await store.get(bytes('a'))
-  assert.deepEqual(asked, ['here', 'there'])
+  nowMs += 1_000
+  await store.get(bytes('a'))
+  assert.deepEqual(asked, ['here', 'there', 'here'])
 })
 
 test('a long list reads its next page ahead, and is closed once that read has ended', async () => {
