@@ -27,7 +27,7 @@
  * - Only a whole pass that has left nothing out clears `#isBehind`. A `#needs…Pass` flag is cleared when its pass begins, and set whenever
  *   something is left out, since that CID may lie before the cursor. The numbers in `backlog` are estimates.
  * - Lists go stale while they are read. So no operation starts from a list: {@link Reconciler.reconcile} reads that CID again.
- * - While a CID has an operation (`isOwned`), the passes skip it, and leave its record alone.
+ * - While a CID has an operation (`isBusy`), the passes skip it, and leave its record alone.
  * - Each sweep has a *generation*, and operations from then on write a higher one into their records. A record that Kubo's list lacks
  *   counts as gone only if its generation is older, because a newer one may describe a pin that Kubo made after it began the list.
  * - A removed pin whose content the trash holds gets one unpin operation, which keeps the copy and marks its record as held. The passes
@@ -64,7 +64,7 @@ export interface ReconcilerParts {
   readonly held: (options: { after?: Cid | undefined }) => AsyncIterable<Cid>
   readonly isHeld: (cid: Cid) => Promise<boolean>
   /** Whether an operation owns the record of `cid`. Such CIDs are skipped. */
-  readonly isOwned: (cid: Cid) => boolean
+  readonly isBusy: (cid: Cid) => boolean
   /** Whether Kubo may still complete an interrupted pin of `cid`, so that its unpin will be repeated. */
   readonly isInterrupted: (cid: Cid) => boolean
   /** Whether Kubo answers, and there is a record for each of its pins. */
@@ -293,14 +293,14 @@ export class Reconciler {
 
   /** Reads the wanted pin and the record of `cid`, and starts the operation that is needed, if any. */
   async reconcile(cid: Cid): Promise<void> {
-    const { wantedPin, records, isHeld, isOwned, schedule } = this.#parts
+    const { wantedPin, records, isHeld, isBusy, schedule } = this.#parts
     const reading = Promise.all([wantedPin(cid), records.get(cid), isHeld(cid)])
     this.#reconciling.set(cid, reading)
     const [pin, record, isInHold] = await reading
     // A later call decides, because the hold may have ended since this one has read it.
     if ((this.#reconciling.get(cid) ?? reading) !== reading) return
     // An operation has started meanwhile, or was dropped. In the second case the next pass finds it.
-    if (!this.#reconciling.delete(cid) || isOwned(cid)) return
+    if (!this.#reconciling.delete(cid) || isBusy(cid)) return
     if (pin === undefined && isInHold && record && isHeldCopy(record)) return
     if (pin ? record && meets(record, pin) : !(record?.isOurs && record.isPinned)) return
     // The error of a damaged copy whose hold has ended is about its blocks. Until that copy is gone, Kubo may be unable to remove any block.
@@ -320,11 +320,11 @@ export class Reconciler {
 
   /** Call it if Kubo lacks a pin that its record says it has. */
   async markLost(cid: Cid): Promise<void> {
-    const { records, isOwned, clock, log } = this.#parts
+    const { records, isBusy, clock, log } = this.#parts
     let isMarked = false
     await records.update([cid], (_, now) => {
       // An operation may have started since Kubo was asked.
-      if (!now?.isPinned || isOwned(cid)) return undefined
+      if (!now?.isPinned || isBusy(cid)) return undefined
       isMarked = true
       return { ...now, isPinned: false, isDamaged: false, timestamp: clock.wallMs(), error: '' }
     })
@@ -434,7 +434,7 @@ export class Reconciler {
 
   /** @throws if Kubo's list is incomplete. Nothing is concluded from it then */
   async #sweep(signal: AbortSignal): Promise<void> {
-    const { kubo, records, isOwned, hasCapacity } = this.#parts
+    const { kubo, records, isBusy, hasCapacity } = this.#parts
     const generation = await records.nextSweep()
     const sweep = { generation, listed: new ListedPins() }
     for (const mode of modes) await this.#recordKuboPins(mode, sweep, signal)
@@ -453,7 +453,7 @@ export class Reconciler {
             await records.update([cid], (_, now) => (now && now.generation < generation ? { ...now, generation } : undefined))
       await this.#correct(findings)
       for (const { cid, difference } of findings) {
-        if (difference === undefined || isOwned(cid)) continue
+        if (difference === undefined || isBusy(cid)) continue
         if (difference === 'pins' && this.backlog.pins === 0) this.#isCounting = true
         if (difference === 'failures' || !hasCapacity(difference)) counted[difference]++
         else {
@@ -479,12 +479,12 @@ export class Reconciler {
 
   /** Continues the pass over the backlog until memory is full again. */
   async #refill(signal: AbortSignal): Promise<void> {
-    const { isOwned, hasCapacity } = this.#parts
+    const { isBusy, hasCapacity } = this.#parts
     if (this.#refillCursor === null) this.#needsAnotherPass = false
     for await (const finding of this.#merge({ after: this.#refillCursor ?? undefined, signal })) {
       const { cid, difference } = finding
       await this.#correct([finding])
-      if (difference === undefined || isOwned(cid)) continue
+      if (difference === undefined || isBusy(cid)) continue
       if (difference === 'failures') {
         // Failed operations are retried once after each sweep, not by a refill. But they have to be counted.
         if (this.backlog.failures === 0) await this.reconcile(cid)
@@ -511,12 +511,12 @@ export class Reconciler {
 
   /** A refill stops while pins fill the memory, which an import can do for days. This pass finds the unpins meanwhile. */
   async #refillUnpins(signal: AbortSignal): Promise<void> {
-    const { isOwned, hasCapacity } = this.#parts
+    const { isBusy, hasCapacity } = this.#parts
     if (this.#unpinPass === null) this.#needsUnpinPass = false
     const pass = (this.#unpinPass ??= {})
     if (this.#isBehind)
       for await (const { cid, difference } of this.#merge({ after: pass.after, signal })) {
-        if (difference !== 'unpins' || isOwned(cid)) continue
+        if (difference !== 'unpins' || isBusy(cid)) continue
         this.backlog.unpins = Math.max(0, this.backlog.unpins - 1)
         await this.reconcile(cid)
         pass.after = cid
@@ -528,12 +528,12 @@ export class Reconciler {
 
   /** Continues the retry pass until its share of the memory is full. A sweep does not move its cursor, so every pin gets a turn. */
   async #retry(signal: AbortSignal): Promise<void> {
-    const { records, isOwned, hasCapacity } = this.#parts
+    const { records, isBusy, hasCapacity } = this.#parts
     if (this.#retryPass === null) this.#needsRetryPass = false
     const pass = (this.#retryPass ??= {})
     for await (const [cid, record] of records.failures(pass)) {
       signal.throwIfAborted()
-      if (records.hasFailed(record) || isOwned(cid)) continue
+      if (records.hasFailed(record) || isBusy(cid)) continue
       this.#retriesLeft--
       await this.reconcile(cid)
       pass.after = cid
@@ -545,14 +545,14 @@ export class Reconciler {
 
   /** Lists Kubo's pins of one mode, and writes the records that say something else. */
   async #recordKuboPins(mode: PinMode, { generation, listed }: Sweep, signal: AbortSignal): Promise<void> {
-    const { kubo, records, isOwned, clock } = this.#parts
+    const { kubo, records, isBusy, clock } = this.#parts
     // Records of earlier versions have no names, so the first sweep adds them.
     const names = this.#hasSwept ? undefined : new Map<Cid, string>()
     for await (const cids of batches(kubo.pins(mode, { names, signal }), batchMax)) {
       for (const bytes of cids.map(cidBytes)) listed.add(bytes)
       await records.update(cids, (cid, now) => {
         // An operation has written the record since Kubo made the list, or is about to.
-        if ((now && now.generation > generation) || isOwned(cid)) return undefined
+        if ((now && now.generation > generation) || isBusy(cid)) return undefined
         // Almost all records are of this kind, and comparing their bytes would take a tenth of the sweep.
         if (now?.isPinned && now.mode === mode && now.error === '' && now.name !== undefined) return undefined
         const timestamp = now?.isPinned && (now.mode === mode || !now.isOurs) ? now.timestamp : clock.wallMs()
@@ -611,7 +611,7 @@ export class Reconciler {
 
   #wanted(pin: WantedVersion, entry: RecordEntry | undefined, sweep: Sweep | undefined): Finding | undefined {
     const { cid, version } = pin
-    if (this.#parts.isOwned(cid)) return undefined
+    if (this.#parts.isBusy(cid)) return undefined
     const before = entry?.[1]
     if (entry && before?.isPinned && isGoneFromKubo(entry, sweep))
       return { cid, change: { before, after: { ...before, isPinned: false } }, difference: 'pins' }
@@ -628,7 +628,7 @@ export class Reconciler {
     const changes = new Map(findings.flatMap(({ cid, change }) => (change ? [[cid, change] as const] : [])))
     await this.#parts.records.update([...changes.keys()], (cid, now) => {
       const change = changes.get(cid)
-      if (change === undefined || now === undefined || this.#parts.isOwned(cid)) return undefined
+      if (change === undefined || now === undefined || this.#parts.isBusy(cid)) return undefined
       // Without its record, a pin that Kubo completes late would count as manual, and stay for good.
       if (change.after === null && this.#parts.isInterrupted(cid)) return undefined
       return now.generation === change.before.generation && now.version === change.before.version ? change.after : undefined
@@ -670,8 +670,8 @@ export class Reconciler {
   }
 
   async #isRemoved(cid: Cid, { mode }: CopyRecord, signal: AbortSignal): Promise<boolean> {
-    const { kubo, isOwned } = this.#parts
-    return !isOwned(cid) && !(await kubo.hasPin({ cid, mode }, { signal: deadline(lookupMs, signal) })) && !isOwned(cid)
+    const { kubo, isBusy } = this.#parts
+    return !isBusy(cid) && !(await kubo.hasPin({ cid, mode }, { signal: deadline(lookupMs, signal) })) && !isBusy(cid)
   }
 }
 

@@ -154,7 +154,7 @@ export class KuboTracker implements Tracker {
       records,
       tasks,
       onUnreachable,
-      isOwned: (cid: Cid) => this.hasOperation(cid) || this.#ownership.isProtected(cid),
+      isBusy: (cid: Cid) => this.hasOperation(cid) || this.#ownership.isProtected(cid),
       isReady: () => this.kuboError === '' && this.#reconciler.hasSwept
     }
     const reconciler = new Reconciler(

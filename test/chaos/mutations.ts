@@ -12,7 +12,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'does-not-miss-what-was-removed-by-hand',
     file: 'tracker/reconciler',
-    line: 'return !isOwned(cid) && !(await',
+    line: 'return !isBusy(cid) && !(await',
     wrong: 'return false && !(await'
   },
   {

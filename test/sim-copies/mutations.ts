@@ -164,7 +164,7 @@ export const mutations: readonly Mutation[] = [
     name: 'forgets-a-copy-whose-operation-ends-in-a-sweep',
     file: 'tracker/reconciler',
     line: 'cids.map(cidBytes)',
-    wrong: 'cids.filter(cid => !isOwned(cid)).map(cidBytes)'
+    wrong: 'cids.filter(cid => !isBusy(cid)).map(cidBytes)'
   },
   {
     name: 'forgets-a-copy-whose-operation-ends-in-a-sweep',

@@ -38,7 +38,7 @@ export async function detectorParts(cids: readonly Cid[]) {
     wantedPin: async (cid: Cid) => pins.find(pin => pin.cid === cid),
     held: () => streamOf<Cid>([]),
     isHeld: async () => false,
-    isOwned: (cid: Cid) => owned.has(cid),
+    isBusy: (cid: Cid) => owned.has(cid),
     isReady: () => true,
     scrubIntervalMs: () => 86_400_000,
     emit() {},

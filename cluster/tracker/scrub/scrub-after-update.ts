@@ -14,7 +14,7 @@ import { checkCauses } from './check-causes.ts'
 import { type Check, type CheckContext, duePollMs } from './check-queue.ts'
 import type { ScrubOptions, ScrubPassesParts } from './scrub-passes.ts'
 
-type UpdateCheckParts = Pick<ScrubPassesParts, 'store' | 'scrub' | 'checks' | 'clock'> & Pick<ReconcilerParts, 'wantedPin' | 'isOwned'>
+type UpdateCheckParts = Pick<ScrubPassesParts, 'store' | 'scrub' | 'checks' | 'clock'> & Pick<ReconcilerParts, 'wantedPin' | 'isBusy'>
 
 const cause = 'check after an update'
 const prefix = 'p/updated/'
@@ -72,19 +72,19 @@ export class UpdateCheck {
   }
 
   #enqueue(cid: Cid): boolean {
-    const { checks, isOwned } = this.#parts
+    const { checks, isBusy } = this.#parts
     let isDone = false
     const check: Check = {
       cause,
       key: cid,
-      dueInMs: () => (isOwned(cid) ? duePollMs : 0),
+      dueInMs: () => (isBusy(cid) ? duePollMs : 0),
       run: async context => {
         await this.#run(cid, context)
         isDone = true
       },
       isRepeated: () => !isDone
     }
-    const isQueued = (!isOwned(cid) || checks.count(cause) < unfinishedMax) && checks.add(check)
+    const isQueued = (!isBusy(cid) || checks.count(cause) < unfinishedMax) && checks.add(check)
     if (!isQueued && !this.#needsScan) this.#requestScan()
     return isQueued
   }

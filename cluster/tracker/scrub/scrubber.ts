@@ -27,7 +27,7 @@ import { UpdateCheck } from './scrub-after-update.ts'
 import { type ScrubOptions, ScrubPasses, type ScrubPassesParts } from './scrub-passes.ts'
 
 export interface ScrubberParts
-  extends Pick<ReconcilerParts, 'records' | 'wantedPin' | 'isOwned' | 'isReady' | 'onUnreachable' | 'emit'>,
+  extends Pick<ReconcilerParts, 'records' | 'wantedPin' | 'isBusy' | 'isReady' | 'onUnreachable' | 'emit'>,
     Omit<ScrubPassesParts, 'scrub' | 'onStart'> {
   readonly kubo: Pick<Kubo, 'sizeOf'> & { readonly checker: Pick<CopyChecker, 'verdicts'> }
   /** Called once the record of `cid` says that the copy is damaged. */
@@ -169,7 +169,7 @@ export class Scrubber {
    * @throws ClusterError `kubo_unreachable`, or the signal's reason
    */
   async check(cid: Cid, options: Abortable): Promise<PinMode | null> {
-    if (this.#parts.isOwned(cid)) return null
+    if (this.#parts.isBusy(cid)) return null
     const check = this.#requestedChecks.get(cid) ?? this.#check(cid, options).finally(() => this.#requestedChecks.delete(cid))
     this.#requestedChecks.set(cid, check)
     return check
@@ -224,12 +224,12 @@ export class Scrubber {
 
   /** Readiness after a loss waits for such damage. So one retry follows the operation at once, whatever the backoff and the budget are. */
   #postponeDamage(cid: Cid): void {
-    const { checks, isOwned } = this.#parts
+    const { checks, isBusy } = this.#parts
     this.#postpone(cid, '')
     checks.add({
       cause: 'unrecorded damage',
       key: cid,
-      dueInMs: () => (this.#postponed.has(cid) && isOwned(cid) ? duePollMs : 0),
+      dueInMs: () => (this.#postponed.has(cid) && isBusy(cid) ? duePollMs : 0),
       run: context => this.#retry(cid, context)
     })
   }
@@ -303,7 +303,7 @@ export class Scrubber {
 
   /** Deletes each CID from `open` once it has a verdict, or needs none. @returns the intact copies */
   async #checkAll(open: Set<Cid>, options: CheckOptions & Pick<ScrubOptions, 'onDamage'>): Promise<readonly KuboPin[]> {
-    const { kubo, records, isOwned } = this.#parts
+    const { kubo, records, isBusy } = this.#parts
     const close = (cid: Cid) => {
       open.delete(cid)
       this.#postponed.delete(cid)
@@ -311,7 +311,7 @@ export class Scrubber {
     const copies = new Map<Cid, CopyRecord>()
     for (const [cid, record] of await Promise.all([...open].map(async cid => [cid, await records.get(cid)] as const))) {
       // A copy that is being fetched or repaired needs no check.
-      if (!record?.isPinned || (record.isDamaged && isOwned(cid))) close(cid)
+      if (!record?.isPinned || (record.isDamaged && isBusy(cid))) close(cid)
       else copies.set(cid, record)
     }
     const pins = [...copies].map(([cid, { mode }]) => ({ cid, mode }))
@@ -329,12 +329,12 @@ export class Scrubber {
   }
 
   async #recordDamage(cid: Cid, { error, errorCode }: Pick<CopyRecord, 'error' | 'errorCode'>): Promise<void> {
-    const { records, isOwned, onDamaged, log } = this.#parts
+    const { records, isBusy, onDamaged, log } = this.#parts
     let isRecorded = false
     await records.updateAll([cid], (_, now) => {
       // Only its operation may write a record, and the pin may have been removed during the check.
-      if (isOwned(cid)) this.#postponeDamage(cid)
-      isRecorded = now?.isPinned === true && !isOwned(cid)
+      if (isBusy(cid)) this.#postponeDamage(cid)
+      isRecorded = now?.isPinned === true && !isBusy(cid)
       return now && isRecorded ? { ...now, isDamaged: true, error, errorCode } : undefined
     })
     if (!isRecorded) return
@@ -365,7 +365,7 @@ export class Scrubber {
 
   /** Unlike {@link check}, it joins no running read, which may have begun before the pin changed. */
   async #checkAnew(cid: Cid, options: Abortable): Promise<PinMode | null> {
-    return this.#parts.isOwned(cid) ? null : this.#check(cid, options)
+    return this.#parts.isBusy(cid) ? null : this.#check(cid, options)
   }
 
   async #checkLarge(cid: Cid, options: Abortable): Promise<{ readonly mode: PinMode | null; readonly readMs: number }> {

@@ -27,7 +27,7 @@ function kuboWith(damageOf: DamageOf, size = 0): ScrubberParts['kubo'] {
   }
 }
 
-async function scrubberOf(cids: readonly Cid[], damageOf: DamageOf, own: Partial<Pick<ScrubberParts, 'isOwned'>> = {}) {
+async function scrubberOf(cids: readonly Cid[], damageOf: DamageOf, own: Partial<Pick<ScrubberParts, 'isBusy'>> = {}) {
   const parts = { ...(await detectorParts(cids)), ...own }
   const checks = new CheckQueue(parts)
   const scrubber = new Scrubber({ ...parts, checks, kubo: kuboWith(damageOf), onDamaged: async () => {} }, { recoverIntervalMs: 60_000 })
@@ -171,7 +171,7 @@ test('a thousand unfinished updates do not keep a finished one from its check', 
     read.push(cid)
     return null
   }
-  await using world = await scrubberOf(cids, readIntact, { isOwned: cid => unfinished.has(cid) })
+  await using world = await scrubberOf(cids, readIntact, { isBusy: cid => unfinished.has(cid) })
   world.tasks.spawn(world.clock, world.checks.worker)
   for (const cid of cids) await world.scrubber.updateCheck.request(cid)
   await world.clock.advance(2_000)
