@@ -77,7 +77,7 @@ test('many addresses together leave slots for members, and a member gets one eve
   assert.equal(slots.taken, 255)
 })
 
-test('a connection whose other side has shown the secret does not go for silent ones', () => {
+test('a connection whose other side has shown the secret is not evicted by idle connections', () => {
   const slots = new HandshakeSlots(() => false)
   let isClosed = false
   const slot = slots.take('one', () => {

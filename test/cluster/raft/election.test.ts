@@ -1,4 +1,4 @@
-/** Elections. E1 to E17 are bugs that others had; each test keeps one of them out. */
+/** Elections. Most tests replay a bug that another implementation had. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Raft } from '../../../cluster/raft/raft.ts'
@@ -16,7 +16,7 @@ function request(
   return { type: 'vote', from, to, term, isPreVote, isTransfer, lastIndex: last[0], lastTerm: last[1] }
 }
 
-test('E1: a granted pre-vote carries the term asked for, a refused one the own term, and neither moves a term', () => {
+test('a granted pre-vote carries the term asked for, a refused one the own term, and neither moves a term', () => {
   const c = createRaft('c', { founding: three, log: entries([1, 1]) })
   c.step(request('c', { term: 6, isPreVote: true, last: [5, 5] }))
   const grant = single(flush(c), 'vote_reply')
@@ -27,7 +27,7 @@ test('E1: a granted pre-vote carries the term asked for, a refused one the own t
   assert.equal(c.status().term, 1)
 })
 
-test('E1: a peer that missed several terms helps to elect the next leader', () => {
+test('a peer that missed several terms helps to elect the next leader', () => {
   const group = new Group(three, { a: { log: entries([1, 5]) }, b: { log: entries([1, 5]) }, c: { log: entries([1]) } })
   group.stop('a')
   group.tick(3 * electionTicks)
@@ -35,7 +35,7 @@ test('E1: a peer that missed several terms helps to elect the next leader', () =
   assert.equal(group.raft('c').status().leader, 'b')
 })
 
-test('E2: the longer log in the lower term wins, having learned the higher term from a refusal', () => {
+test('the longer log in the lower term wins, having learned the higher term from a refusal', () => {
   const group = new Group(configuration(['x', 'y']), {
     x: { log: entries([1]), hardState: { term: 7 } },
     y: { log: entries([1, 2, 2]) }
@@ -45,7 +45,7 @@ test('E2: the longer log in the lower term wins, having learned the higher term 
   assert.ok(group.raft('y').status().term > 7)
 })
 
-test('E3: a peer that comes back with a higher term is taken in again', () => {
+test('a peer that comes back with a higher term is taken in again', () => {
   const group = new Group(three, { c: { hardState: { term: 7 } } })
   group.isolate('c')
   group.elect('a')
@@ -59,7 +59,7 @@ test('E3: a peer that comes back with a higher term is taken in again', () => {
 })
 
 // Evidence for: A one-way or partial partition; RS62
-test('E4: peers that do not hear the leader disturb nobody who does', () => {
+test('peers that do not hear the leader disturb nobody who does', () => {
   const group = new Group(configuration(['p1', 'p2', 'p3', 'p4', 'p5']))
   const links = new Set(['p1p2', 'p1p3', 'p2p3', 'p2p4', 'p3p5'])
   group.elect('p3')
@@ -70,7 +70,7 @@ test('E4: peers that do not hear the leader disturb nobody who does', () => {
 })
 
 // Evidence for: A one-way or partial partition; RS62
-test('E5: a leader that reaches only one peer steps down for one that reaches all', () => {
+test('a leader that reaches only one peer steps down for one that reaches all', () => {
   const group = new Group(configuration(['l', 'p', 'q', 'r', 'x']))
   group.elect('l')
   group.cut((from, to) => from !== 'x' && to !== 'x')
@@ -80,7 +80,7 @@ test('E5: a leader that reaches only one peer steps down for one that reaches al
   assert.ok(group.raft('x').status().commit >= index)
 })
 
-test('E7: a candidate has no leader, and votes of an earlier round do not count', () => {
+test('a candidate has no leader, and votes of an earlier round do not count', () => {
   const a = createRaft('a', { founding: configuration(['a', 'b', 'c', 'd', 'e']) })
   a.step({ type: 'heartbeat', from: 'b', to: 'a', term: 1, commit: 0, token: 0 })
   a.campaign()
@@ -96,7 +96,7 @@ test('E7: a candidate has no leader, and votes of an earlier round do not count'
   assert.equal(a.status().role, 'candidate', 'votes of term 1 do not count in term 2')
 })
 
-test('E8: the own vote does not count when it reaches the disk too late', () => {
+test('the own vote does not count when it reaches the disk too late', () => {
   const a = createRaft('a', { founding: configuration(['a', 'b']) })
   a.campaign()
   flush(a)
@@ -113,7 +113,7 @@ test('E8: the own vote does not count when it reaches the disk too late', () => 
   assert.deepEqual([a.status().role, a.status().term, a.status().vote], ['follower', 3, 'b'])
 })
 
-test('E8: a single voter leads only after its own vote is on disk', () => {
+test('a single voter leads only after its own vote is on disk', () => {
   const a = createRaft('a', { founding: configuration(['a']) })
   a.campaign()
   const { hardState, mustSync } = a.ready()
@@ -122,7 +122,7 @@ test('E8: a single voter leads only after its own vote is on disk', () => {
   assert.equal(a.status().role, 'leader')
 })
 
-test('E9: a repeated call to campaign raises no term and unseats no leader', () => {
+test('a repeated call to campaign raises no term and unseats no leader', () => {
   const a = createRaft('a', { founding: three })
   for (let times = 0; times < 5; times++) a.campaign()
   assert.deepEqual([a.status().role, a.status().term], ['pre_candidate', 0])
@@ -137,7 +137,7 @@ test('E9: a repeated call to campaign raises no term and unseats no leader', () 
   assert.deepEqual([alone.status().role, alone.status().term], ['leader', 1])
 })
 
-test('E10: a peer that hears nothing campaigns within two timeouts, each time after a new random one', () => {
+test('a peer that hears nothing campaigns within two timeouts, each time after a new random one', () => {
   const draws = [9, 0, 4, 2, 7]
   const a = createRaft('a', { founding: three, settings: { random: below => (draws.shift() ?? 0) % below } })
   const waits: number[] = []
@@ -149,7 +149,7 @@ test('E10: a peer that hears nothing campaigns within two timeouts, each time af
   assert.deepEqual(waits, [19, 10, 14, 12])
 })
 
-test('E11: logs are compared by the term of the last entry, then by length', () => {
+test('logs are compared by the term of the last entry, then by length', () => {
   for (const [last, isGranted] of [
     [[2, 2], true],
     [[1, 3], true],
@@ -163,7 +163,7 @@ test('E11: logs are compared by the term of the last entry, then by length', () 
   }
 })
 
-test('E12: an answer with a higher term ends a candidacy, and neither counts nor votes', () => {
+test('an answer with a higher term ends a candidacy, and neither counts nor votes', () => {
   for (const rejected of [true, false]) {
     const a = createRaft('a', { founding: three })
     a.campaign()
@@ -174,7 +174,7 @@ test('E12: an answer with a higher term ends a candidacy, and neither counts nor
   }
 })
 
-test('E13: a removed peer that does not know it campaigns in vain', () => {
+test('a removed peer that does not know it campaigns in vain', () => {
   const group = new Group(three)
   group.elect('a')
   group.isolate('c')
@@ -186,7 +186,7 @@ test('E13: a removed peer that does not know it campaigns in vain', () => {
 })
 
 // Evidence for: RS31
-test('E14: an old removal in the log does not keep out a peer that was added again', () => {
+test('an old removal in the log does not keep out a peer that was added again', () => {
   const change = (index: number, ids: string[]) => ({ index, term: 1, type: 'configuration', configuration: configuration(ids) }) as const
   const a = createRaft('a', { founding: three, log: [change(1, ['b', 'c']), change(2, ['a', 'b', 'c'])], hardState: { commit: 1 } })
   for (let ticks = 0; ticks < electionTicks; ticks++) a.tick()
@@ -202,7 +202,7 @@ test('a peer whose removal was committed before it restarted does not campaign, 
   }
 })
 
-test('E15: only voters count, and each of them once', () => {
+test('only voters count, and each of them once', () => {
   const a = createRaft('a', { founding: configuration(['a', 'b', 'c', 'd', 'e'], ['learner']) })
   a.campaign()
   for (const from of ['b', 'b', 'learner', 'stranger']) {
@@ -211,7 +211,7 @@ test('E15: only voters count, and each of them once', () => {
   assert.equal(a.status().role, 'pre_candidate')
 })
 
-test('E17: a transfer passes the loyalty to a fresh leader, but gives no second vote', () => {
+test('a transfer passes the loyalty to a fresh leader, but gives no second vote', () => {
   const c = createRaft('c', { founding: three })
   c.step({ type: 'heartbeat', from: 'a', to: 'c', term: 1, commit: 0, token: 0 })
   flush(c)

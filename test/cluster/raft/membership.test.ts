@@ -1,4 +1,4 @@
-/** Changes of members. M1 to M21 are bugs that others had; each test keeps one of them out. */
+/** Changes of members. Most tests replay a bug that another implementation had. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Raft } from '../../../cluster/raft/raft.ts'
@@ -7,7 +7,7 @@ import { configuration, createRaft, electionTicks, entries, flush, Group, lead, 
 const three = configuration(['a', 'b', 'c'])
 
 // Evidence for: RS32
-test('M1: nobody changes the members before an entry of its own term is committed', () => {
+test('nobody changes the members before an entry of its own term is committed', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b', 'c'])
   assert.deepEqual(a.proposeConfiguration(configuration(['a', 'b'])), { refused: 'no_commit_in_term' })
@@ -15,7 +15,7 @@ test('M1: nobody changes the members before an entry of its own term is committe
   assert.ok('index' in a.proposeConfiguration(configuration(['a', 'b'])))
 })
 
-test('M2: a change that is in the log and not applied counts in the election that begins there', () => {
+test('a change that is in the log and not applied counts in the election that begins there', () => {
   const change = { index: 2, term: 1, type: 'configuration', configuration: configuration(['a', 'b', 'c', 'd']) } as const
   const timerFires = (b: Raft) => {
     b.campaign()
@@ -43,7 +43,7 @@ for (const [reached, means] of [
   [['d'], 'the one that got its vote last'],
   [['c', 'd'], 'both of them']
 ] as const) {
-  test(`M3: while a majority of the voters of before and of after a change is up, a candidate wins: the change has reached ${means}`, () => {
+  test(`while a majority of the voters of before and of after a change is up, a candidate wins: the change has reached ${means}`, () => {
     const group = new Group(configuration(['a', 'b', 'c'], ['d']))
     group.elect('a')
     group.isolate('b')
@@ -64,7 +64,7 @@ for (const [reached, means] of [
   })
 }
 
-test('M4: a change that an earlier leader began too is refused while it is under way, and does nothing once it is made', () => {
+test('a change that an earlier leader began too is refused while it is under way, and does nothing once it is made', () => {
   const next = configuration(['a', 'b', 'c', 'd'])
   const group = new Group(configuration(['a', 'b', 'c'], ['d']))
   group.elect('a')
@@ -84,13 +84,13 @@ test('M4: a change that an earlier leader began too is refused while it is under
   }
 })
 
-test('M5: a learner that is asked for its vote gives it, as it may be a voter without knowing', () => {
+test('a learner that is asked for its vote gives it, as it may be a voter without knowing', () => {
   const learner = createRaft('d', { founding: configuration(['a', 'b', 'c'], ['d']), log: entries([1, 1]) })
   learner.step({ type: 'vote', from: 'b', to: 'd', term: 2, isPreVote: false, isTransfer: false, lastIndex: 2, lastTerm: 1 })
   assert.equal(single(flush(learner), 'vote_reply').rejected, false)
 })
 
-test('M6: a leader that removes itself does not count itself, then leads no more, and the others go on', () => {
+test('a leader that removes itself does not count itself, then leads no more, and the others go on', () => {
   const group = new Group(three)
   group.elect('a')
   group.isolate('c')
@@ -107,7 +107,7 @@ test('M6: a leader that removes itself does not count itself, then leads no more
   assert.equal(group.raft(next).status().commit, index)
 })
 
-test('M8: entries are counted by the voters of now alone, and two votes never change at a time', () => {
+test('entries are counted by the voters of now alone, and two votes never change at a time', () => {
   const committed = (founding: typeof three, next: typeof three, acknowledging: readonly string[]): boolean => {
     const a = createRaft('a', { founding })
     lead(a, ['b', 'c'])
@@ -129,14 +129,14 @@ test('M8: entries are counted by the voters of now alone, and two votes never ch
   assert.throws(() => committed(three, swapped, []), /one vote changes at a time/)
 })
 
-test('M12: a learner never campaigns, however long it hears nothing', () => {
+test('a learner never campaigns, however long it hears nothing', () => {
   const learner = createRaft('d', { founding: configuration(['a', 'b', 'c'], ['d']), log: entries([1, 1]) })
   for (let tick = 0; tick < 10 * electionTicks; tick++) learner.tick()
   learner.campaign()
   assert.deepEqual(only(flush(learner), 'vote'), [])
 })
 
-test('M17: the last voter is neither removed nor made a learner', () => {
+test('the last voter is neither removed nor made a learner', () => {
   const a = createRaft('a', { founding: configuration(['a'], ['b']) })
   lead(a, [])
   for (const next of [configuration([], ['b']), configuration([], ['a', 'b'])]) {
@@ -144,7 +144,7 @@ test('M17: the last voter is neither removed nor made a learner', () => {
   }
 })
 
-test('M18: a peer that was just added is not blamed for its silence', () => {
+test('a peer that was just added is not blamed for its silence', () => {
   const group = new Group(configuration(['a', 'b']), {}, ['c'])
   group.elect('a')
   group.tick(electionTicks - 1)
@@ -155,7 +155,7 @@ test('M18: a peer that was just added is not blamed for its silence', () => {
 })
 
 // Evidence for: RS27
-test('M20: a peer that was removed while it was cut off moves no term when it is back', () => {
+test('a peer that was removed while it was cut off moves no term when it is back', () => {
   const group = new Group(three)
   group.elect('a')
   group.isolate('c')
@@ -167,7 +167,7 @@ test('M20: a peer that was removed while it was cut off moves no term when it is
   assert.equal(group.raft('a').status().term, 1)
 })
 
-test('M21: a change in the tail that a new leader inherits counts as pending until it is committed', () => {
+test('a change in the tail that a new leader inherits counts as pending until it is committed', () => {
   const change = { index: 2, term: 1, type: 'configuration', configuration: configuration(['a', 'b', 'c', 'd']) } as const
   const a = createRaft('a', { founding: three, log: [...entries([1]), change] })
   lead(a, ['b', 'c'])

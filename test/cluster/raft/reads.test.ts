@@ -1,4 +1,4 @@
-/** Linearizable reads. R1 to R9 are bugs that others had; each test keeps one of them out. */
+/** Linearizable reads. Most tests replay a bug that another implementation had. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Raft } from '../../../cluster/raft/raft.ts'
@@ -69,7 +69,7 @@ test('a voter alone confirms its reads itself', () => {
   assert.deepEqual(alone.released(), [{ id: 1, index: 1 }])
 })
 
-test('R1: a new leader holds reads back until it has committed an entry of its own term', () => {
+test('a new leader holds reads back until it has committed an entry of its own term', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b', 'c'])
   a.read(1)
@@ -81,7 +81,7 @@ test('R1: a new leader holds reads back until it has committed an entry of its o
 })
 
 // Evidence for: A frozen process
-test('R2: late and repeated answers of an earlier round never confirm a later read', () => {
+test('late and repeated answers of an earlier round never confirm a later read', () => {
   const a = leader()
   a.read(1)
   const first = roundOf(a)
@@ -91,7 +91,7 @@ test('R2: late and repeated answers of an earlier round never confirm a later re
   assert.deepEqual(a.released(), [{ id: 1, index: 1 }], 'the first one alone')
 })
 
-test('R2: rounds go on counting from one leadership to the next', () => {
+test('rounds go on counting from one leadership to the next', () => {
   const group = new Group(three)
   group.elect('a')
   group.raft('a').read(1)
@@ -106,7 +106,7 @@ test('R2: rounds go on counting from one leadership to the next', () => {
   assert.ok((only(group.sent, 'heartbeat').findLast(({ from }) => from === 'a')?.token ?? 0) > before)
 })
 
-test('R3: a leader that hands over confirms a read only by a majority, as ever, and none once it has stepped down', () => {
+test('a leader that hands over confirms a read only by a majority, as ever, and none once it has stepped down', () => {
   const group = new Group(three)
   group.elect('a')
   group.propose('a', 'before')
@@ -119,7 +119,7 @@ test('R3: a leader that hands over confirms a read only by a majority, as ever, 
   assert.deepEqual(group.raft('a').released(), [])
 })
 
-test('R6: there is no lease: a leader that was confirmed a moment ago asks a majority again, and one that hears none leads no longer', () => {
+test('there is no lease: a leader that was confirmed a moment ago asks a majority again, and one that hears none leads no longer', () => {
   const a = leader()
   a.read(1)
   answer(a, 'b', roundOf(a))
@@ -138,7 +138,7 @@ test('R6: there is no lease: a leader that was confirmed a moment ago asks a maj
 })
 
 // Evidence for: RS17
-test('R7: learners do not count, and a majority is of the voters of now', () => {
+test('learners do not count, and a majority is of the voters of now', () => {
   const a = leader(configuration(['a', 'b', 'c'], ['d', 'e']))
   a.read(1)
   const round = roundOf(a)
@@ -149,7 +149,7 @@ test('R7: learners do not count, and a majority is of the voters of now', () => 
 })
 
 // Evidence for: RS61
-test('R7: four voters need three', () => {
+test('four voters need three', () => {
   const a = leader(configuration(['a', 'b', 'c', 'd']))
   a.read(1)
   const round = roundOf(a)
@@ -159,7 +159,7 @@ test('R7: four voters need three', () => {
   assert.equal(a.released().length, 1)
 })
 
-test('R9: a node that does not lead refuses a read, and one that is deposed forgets what it was asked', () => {
+test('a node that does not lead refuses a read, and one that is deposed forgets what it was asked', () => {
   const a = leader()
   a.read(1)
   const round = roundOf(a)
@@ -169,7 +169,7 @@ test('R9: a node that does not lead refuses a read, and one that is deposed forg
   assert.equal(a.read(2), 'not_leader')
 })
 
-test('R10: a read is confirmed while a write is outstanding', () => {
+test('a read is confirmed while a write is outstanding', () => {
   const a = leader()
   a.propose(new Uint8Array(3))
   a.ready()

@@ -1,4 +1,4 @@
-/** Replication and commit. E16, D1 to D20 and F1 to F10 are bugs that others had; each test keeps one of them out. */
+/** Replication and commit. Most tests replay a bug that another implementation had. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Raft } from '../../../cluster/raft/raft.ts'
@@ -29,7 +29,7 @@ function heartbeatReply(a: Raft, from: string): void {
   a.step({ type: 'heartbeat_reply', from, to: 'a', term: a.status().term, token: 0 })
 }
 
-test('E16: an entry of an earlier term is never committed by counting, only together with one of the own term (figure 8)', () => {
+test('an entry of an earlier term is never committed by counting, only together with one of the own term (figure 8)', () => {
   const a = createRaft('a', { founding: configuration(['a', 'b', 'c', 'd', 'e']), log: entries([1, 2]), hardState: { term: 3 } })
   const sent = lead(a, ['b', 'c'])
   assert.deepEqual(single(sent, 'append', 'b').entries, [{ index: 3, term: 4, type: 'empty' }])
@@ -42,7 +42,7 @@ test('E16: an entry of an earlier term is never committed by counting, only toge
 })
 
 // Evidence for: RS63
-test('D1: an append that was overtaken drops nothing, a real conflict drops the rest', () => {
+test('an append that was overtaken drops nothing, a real conflict drops the rest', () => {
   const b = createRaft('b', { founding: three, log: entries(Array(10).fill(1)) })
   b.step(append(1, [3, 1], entries([1, 1, 1], 4)))
   assert.equal(b.status().lastIndex, 10)
@@ -52,7 +52,7 @@ test('D1: an append that was overtaken drops nothing, a real conflict drops the 
   assert.deepEqual(written, entries([2], 6))
 })
 
-test('D2: a write that ends late does not make durable what replaced its entries meanwhile', () => {
+test('a write that ends late does not make durable what replaced its entries meanwhile', () => {
   const a = createRaft('a', { founding: three, settings: { random: () => 9 } })
   lead(a, ['b'])
   propose(a, 4)
@@ -73,7 +73,7 @@ test('D2: a write that ends late does not make durable what replaced its entries
   assert.equal(a.status().commit, 0)
 })
 
-test('D2: acknowledgements that wait for a write die with the term they were meant for', () => {
+test('acknowledgements that wait for a write die with the term they were meant for', () => {
   const b = createRaft('b', { founding: three })
   b.ready()
   b.step(append(1, [0, 0], entries([1, 1])))
@@ -86,7 +86,7 @@ test('D2: acknowledgements that wait for a write die with the term they were mea
   )
 })
 
-test('D16: an append from before what is compacted matches', () => {
+test('an append from before what is compacted matches', () => {
   const b = createRaft('b', {
     founding: three,
     truncated: { index: 5, term: 1 },
@@ -100,7 +100,7 @@ test('D16: an append from before what is compacted matches', () => {
 })
 
 // Evidence for: A hung disk; RS7
-test('D19: a leader sends what it has not written, does not count itself, and commits by the followers alone', () => {
+test('a leader sends what it has not written, does not count itself, and commits by the followers alone', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b'])
   for (const from of ['b', 'c']) acknowledge(a, from, 1)
@@ -120,7 +120,7 @@ test('D19: a leader sends what it has not written, does not count itself, and co
   assert.equal(a.status().commit, 2)
 })
 
-test('D20: what was committed before a restart is offered for applying from the first entry that is not applied', () => {
+test('what was committed before a restart is offered for applying from the first entry that is not applied', () => {
   const b = createRaft('b', { founding: three, log: entries(Array(50).fill(1)), hardState: { commit: 40 }, applied: 7 })
   assert.equal(b.hasReady(), true)
   assert.equal(b.ready().commit, 40)
@@ -177,7 +177,7 @@ test('news of a commit is not answered, and where entries go they carry it', () 
   assert.deepEqual(flush(b), [])
 })
 
-test('F1: a full window whose answers are all lost opens again', () => {
+test('a full window whose answers are all lost opens again', () => {
   for (const limits of [{ inflightMax: 2 }, { inflightBytesMax: 60 }]) {
     const a = createRaft('a', { founding: three, settings: { ...limits, appendBytesMax: 1 } })
     lead(a, ['b'])
@@ -198,7 +198,7 @@ test('F1: a full window whose answers are all lost opens again', () => {
   }
 })
 
-test('F1: appends that are lost are sent again, also when nothing new is proposed', () => {
+test('appends that are lost are sent again, also when nothing new is proposed', () => {
   const group = new Group(three)
   group.elect('a')
   group.isolate('b')
@@ -208,7 +208,7 @@ test('F1: appends that are lost are sent again, also when nothing new is propose
   assert.equal(group.raft('b').status().commit, index)
 })
 
-test('F2: a lost probe is repeated after the next heartbeat', () => {
+test('a lost probe is repeated after the next heartbeat', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b'])
   propose(a)
@@ -217,7 +217,7 @@ test('F2: a lost probe is repeated after the next heartbeat', () => {
   assert.deepEqual(single(flush(a), 'append', 'b').entries.length, 2)
 })
 
-test('F3: a refusal that was overtaken never asks for less than what is known to match', () => {
+test('a refusal that was overtaken never asks for less than what is known to match', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b'])
   propose(a, 8)
@@ -238,7 +238,7 @@ test('F3: a refusal that was overtaken never asks for less than what is known to
   }
 })
 
-test('F4: a follower that has everything but missed the commit learns it from the next heartbeat, and never too much', () => {
+test('a follower that has everything but missed the commit learns it from the next heartbeat, and never too much', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b'])
   propose(a, 3)
@@ -261,7 +261,7 @@ test('F4: a follower that has everything but missed the commit learns it from th
   assert.equal(single(flush(b), 'heartbeat_reply').token, 3)
 })
 
-test('F5: the commit index is what a majority acknowledged in this term, in whatever order', () => {
+test('the commit index is what a majority acknowledged in this term, in whatever order', () => {
   const acknowledgements = fc.array(fc.record({ from: fc.constantFrom('b', 'c', 'd', 'e', 'l'), index: fc.nat(14), isOld: fc.boolean() }))
   fc.assert(
     fc.property(acknowledgements, arriving => {
@@ -282,7 +282,7 @@ test('F5: the commit index is what a majority acknowledged in this term, in what
   )
 })
 
-test('F6: an answer to a heartbeat changes nothing where nothing is open', () => {
+test('an answer to a heartbeat changes nothing where nothing is open', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b'])
   for (const from of ['b', 'c']) acknowledge(a, from, 1)
@@ -294,7 +294,7 @@ test('F6: an answer to a heartbeat changes nothing where nothing is open', () =>
   assert.deepEqual(a.status(), before)
 })
 
-test('F7: logs that differ in many terms agree after as many questions as there are terms, not entries', () => {
+test('logs that differ in many terms agree after as many questions as there are terms, not entries', () => {
   const shared = [1, 1]
   // Eight entries a term: the leader's are the even terms, the follower's the odd ones.
   const terms = (first: number) => Array.from({ length: 60 }, (_, position) => Array(8).fill(first + 2 * position)).flat() as number[]
@@ -313,7 +313,7 @@ test('F7: logs that differ in many terms agree after as many questions as there 
   assert.ok(refusals <= 61, `${refusals} refusals for 60 terms and 480 entries`)
 })
 
-test('F10: a leader without a majority takes proposals up to its limit, and goes on when it is back', () => {
+test('a leader without a majority takes proposals up to its limit, and goes on when it is back', () => {
   const a = createRaft('a', { founding: three, settings: { uncommittedBytesMax: 1_000 } })
   lead(a, ['b'])
   let taken = 0

@@ -1,4 +1,4 @@
-/** Snapshots and compaction in the core. S1 to S12, M13 to M15 are bugs that others had; each test keeps one of them out. */
+/** Snapshots and compaction in the core. Most tests replay a bug that another implementation had. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Raft } from '../../../cluster/raft/raft.ts'
@@ -50,7 +50,7 @@ test('a follower behind the log is offered a snapshot once, and again at every h
   assert.deepEqual(single(flush(a), 'snapshot', 'c'), told)
 })
 
-test('S1: a state that ends with the last entry ends the snapshot on an idle cluster', () => {
+test('a state that ends with the last entry ends the snapshot on an idle cluster', () => {
   const a = leaderWithoutTheBeginning()
   flush(a)
   acknowledge(a, 'b', 8)
@@ -60,7 +60,7 @@ test('S1: a state that ends with the last entry ends the snapshot on an idle clu
   assert.deepEqual(only(flush(a), 'append', 'c'), [])
 })
 
-test('S2: however it got there, a follower that has what comes before the log is replicated to again', () => {
+test('however it got there, a follower that has what comes before the log is replicated to again', () => {
   const a = leaderWithoutTheBeginning()
   flush(a)
   acknowledge(a, 'c', 5)
@@ -70,7 +70,7 @@ test('S2: however it got there, a follower that has what comes before the log is
   )
 })
 
-test('S3: a follower whose log is nearly current recovers by entries, though the beginning is compacted', () => {
+test('a follower whose log is nearly current recovers by entries, though the beginning is compacted', () => {
   const a = compacted('a', { log: entries([1, 1, 1, 1], 6) })
   lead(a, ['b'])
   refuse(a, 9, 7)
@@ -81,7 +81,7 @@ test('S3: a follower whose log is nearly current recovers by entries, though the
   )
 })
 
-test('S4: a snapshot replaces entries that contradict it, and leaves those that go on from it', () => {
+test('a snapshot replaces entries that contradict it, and leaves those that go on from it', () => {
   const b = createRaft('b', { founding: three, log: entries([1, 1, 1, 2, 2]) })
   assert.deepEqual(b.install(snapshot(4, 2)), { term: 2, vote: null, commit: 4 })
   assert.deepEqual([b.status().lastIndex, b.status().commit, b.termAt(4), b.termAt(5), b.termAt(3)], [5, 4, 2, 2, undefined])
@@ -94,7 +94,7 @@ test('S4: a snapshot replaces entries that contradict it, and leaves those that 
   assert.deepEqual(c.ready().entries, [normal(5, 3)], 'what follows is written')
 })
 
-test('S4: acknowledgements of entries that are dropped die with them', () => {
+test('acknowledgements of entries that are dropped die with them', () => {
   const b = createRaft('b', { founding: three, log: entries([1, 1]) })
   b.step(append(1, [2, 1], entries([1, 1], 3)))
   assert.ok(b.install(snapshot(3, 2)))
@@ -104,7 +104,7 @@ test('S4: acknowledgements of entries that are dropped die with them', () => {
   )
 })
 
-test('S5: a state that contradicts what is committed stops the peer; one that is older is of no use', () => {
+test('a state that contradicts what is committed stops the peer; one that is older is of no use', () => {
   const b = createRaft('b', { founding: three, log: entries([1, 1, 1, 1]), hardState: { commit: 3 } })
   assert.equal(b.install(snapshot(2, 1)), null)
   assert.equal(b.install(snapshot(3, 1)), null)
@@ -112,7 +112,7 @@ test('S5: a state that contradicts what is committed stops the peer; one that is
   assert.throws(() => b.install(snapshot(3, 2)), /never contradicts what is committed/)
 })
 
-test('S8: a state comes between two writes, and is acknowledged behind the next one', () => {
+test('a state comes between two writes, and is acknowledged behind the next one', () => {
   const b = createRaft('b', { founding: three })
   b.step({ type: 'snapshot', from: 'a', to: 'b', term: 2, index: 10 })
   assert.equal(b.snapshotFrom, 'a')
@@ -126,7 +126,7 @@ test('S8: a state comes between two writes, and is acknowledged behind the next 
   assert.equal(single(afterPersist, 'append_reply', 'a').index, 12)
 })
 
-test('S10: a lost announcement or link ends nothing: the snapshot is offered again, and goes on where it is', () => {
+test('a lost announcement or link ends nothing: the snapshot is offered again, and goes on where it is', () => {
   const a = leaderWithoutTheBeginning()
   flush(a)
   a.unreachable('c')
@@ -139,7 +139,7 @@ test('S10: a lost announcement or link ends nothing: the snapshot is offered aga
 })
 
 // Evidence for: RS35
-test('S12: an older state with a later term beside a newer one is of no use: what counts is how far it goes', () => {
+test('an older state with a later term beside a newer one is of no use: what counts is how far it goes', () => {
   for (const log of [entries([2, 2], 21), []]) {
     const b = createRaft('b', { founding: three, truncated: { index: 20, term: 2 }, log, applied: 20, hardState: { commit: 20 } })
     for (const [index, term] of [
@@ -170,7 +170,7 @@ test('what is asked of one leader is not asked of the next, nor once entries com
   assert.equal(b.snapshotFrom, null)
 })
 
-test('M13: the configuration is that of the state, and changes behind it stay', () => {
+test('the configuration is that of the state, and changes behind it stay', () => {
   const change: Entry = { index: 5, term: 1, type: 'configuration', configuration: five }
   const b = createRaft('b', { founding: three, log: [...entries([1, 1, 1, 1]), change] })
   b.install(snapshot(4, 1))
@@ -185,7 +185,7 @@ test('M13: the configuration is that of the state, and changes behind it stay', 
   assert.equal(c.configuration.members.length, 5)
 })
 
-test('M15: a node that is no member in the state it got asks for nothing more', () => {
+test('a node that is no member in the state it got asks for nothing more', () => {
   const b = createRaft('b', { founding: three })
   const without = { index: 6, configuration: configuration(['a', 'c']) }
   b.step({ type: 'snapshot', from: 'a', to: 'b', term: 2, index: 10 })
@@ -219,7 +219,7 @@ test('the log is cut up to what is applied and on disk, and never beyond', () =>
   assert.deepEqual(c.compact(2), { index: 2, term: 1 })
 })
 
-test('S7: a log that is cut to its last entry goes on, votes and replicates by that entry', () => {
+test('a log that is cut to its last entry goes on, votes and replicates by that entry', () => {
   const a = createRaft('a', { founding: three, log: entries([1, 2, 2]), hardState: { commit: 3 }, applied: 3 })
   assert.deepEqual(a.compact(3), { index: 3, term: 2 })
   assert.deepEqual([a.status().lastIndex, a.termAt(3)], [3, 2])

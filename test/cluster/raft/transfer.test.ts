@@ -1,4 +1,4 @@
-/** Handing leadership over. T1 to T8, M10 and E17 are bugs that others had; each test keeps one of them out. */
+/** Handing leadership over. Most tests replay a bug that another implementation had. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configuration, createRaft, electionTicks, entries, flush, Group, lead, only, single } from '../../support/raft.ts'
@@ -30,7 +30,7 @@ test('leadership moves to the peer that is named, in the next term, without a pr
   assert.equal(group.raft('a').status().commit, group.raft('b').status().commit)
 })
 
-test('T1: a leader that was deposed while it handed over takes proposals when it leads again', () => {
+test('a leader that was deposed while it handed over takes proposals when it leads again', () => {
   const group = led()
   group.isolate('b')
   handOver(group, 'b')
@@ -44,7 +44,7 @@ test('T1: a leader that was deposed while it handed over takes proposals when it
   group.propose('a', 'again')
 })
 
-test('T2: while it hands over, a leader refuses proposals and changes of members in so many words', () => {
+test('while it hands over, a leader refuses proposals and changes of members in so many words', () => {
   const group = led()
   group.isolate('b')
   handOver(group, 'b')
@@ -54,7 +54,7 @@ test('T2: while it hands over, a leader refuses proposals and changes of members
   assert.equal(group.raft('a').status().lastIndex, lastIndex)
 })
 
-test('T3: a successor that does not take over within an election timeout is given up, and the leader goes on', () => {
+test('a successor that does not take over within an election timeout is given up, and the leader goes on', () => {
   const group = led()
   group.stop('b')
   handOver(group, 'b')
@@ -67,7 +67,7 @@ test('T3: a successor that does not take over within an election timeout is give
   assert.equal(group.raft('a').status().commit, index)
 })
 
-test('T4: a second one to the same peer changes nothing, to another peer it goes there', () => {
+test('a second one to the same peer changes nothing, to another peer it goes there', () => {
   const group = led()
   group.stop('b')
   handOver(group, 'b')
@@ -80,7 +80,7 @@ test('T4: a second one to the same peer changes nothing, to another peer it goes
   assert.equal(group.leader, 'c')
 })
 
-test('T4: to itself it ends, and to nobody, to a learner, or from a follower it never begins', () => {
+test('to itself it ends, and to nobody, to a learner, or from a follower it never begins', () => {
   const group = led(configuration(['a', 'b', 'c'], ['d']))
   group.stop('b')
   handOver(group, 'b')
@@ -92,7 +92,7 @@ test('T4: to itself it ends, and to nobody, to a learner, or from a follower it 
   assert.equal(group.raft('c').transfer('c'), 'not_leader')
 })
 
-test('T4: there and back again', () => {
+test('there and back again', () => {
   const group = led()
   handOver(group, 'b')
   assert.equal(group.raft('b').transfer('a'), null)
@@ -101,7 +101,7 @@ test('T4: there and back again', () => {
   assert.deepEqual(group.terms(), [3, 3, 3])
 })
 
-test('T4: a peer that was removed or lost its vote is no successor, from the moment that is appended', () => {
+test('a peer that was removed or lost its vote is no successor, from the moment that is appended', () => {
   for (const next of [configuration(['a', 'c']), configuration(['a', 'c'], ['b'])]) {
     const group = led()
     group.change('a', next)
@@ -109,7 +109,7 @@ test('T4: a peer that was removed or lost its vote is no successor, from the mom
   }
 })
 
-test('T5: a successor that is behind catches up first, and is asked once', () => {
+test('a successor that is behind catches up first, and is asked once', () => {
   const group = led()
   group.isolate('b')
   for (let number = 0; number < 50; number++) group.propose('a', `while b is away ${number}`)
@@ -124,7 +124,7 @@ test('T5: a successor that is behind catches up first, and is asked once', () =>
   assert.equal(asked.index, 52)
 })
 
-test('T6: the votes for a successor are given in spite of a leader just heard, and only those', () => {
+test('the votes for a successor are given in spite of a leader just heard, and only those', () => {
   const c = createRaft('c', { founding: three, log: entries([1, 1]) })
   c.step({ type: 'heartbeat', from: 'a', to: 'c', term: 1, commit: 0, token: 0 })
   flush(c)
@@ -135,7 +135,7 @@ test('T6: the votes for a successor are given in spite of a leader just heard, a
   assert.equal(single(flush(c), 'vote_reply').rejected, false)
 })
 
-test('T8: a request to take over that comes late does nothing', () => {
+test('a request to take over that comes late does nothing', () => {
   const b = createRaft('b', { founding: three, log: entries([1, 1]), hardState: { term: 1 } })
   const request = { type: 'timeout_now', from: 'a', to: 'b', term: 1, index: 2 } as const
   b.step({ type: 'heartbeat', from: 'c', to: 'b', term: 2, commit: 0, token: 0 })
@@ -158,7 +158,7 @@ test('a request to take over that names an entry this peer has lost, or that com
   assert.deepEqual(only(flush(learner), 'vote'), [])
 })
 
-test('M10: a learner that has just got its vote takes over only with the entry that says so', () => {
+test('a learner that has just got its vote takes over only with the entry that says so', () => {
   const a = createRaft('a', { founding: configuration(['a', 'c'], ['b']) })
   lead(a, ['c'])
   for (const from of ['b', 'c']) a.step({ type: 'append_reply', from, to: 'a', term: 1, index: 1, rejected: false })
@@ -170,7 +170,7 @@ test('M10: a learner that has just got its vote takes over only with the entry t
   assert.equal(single(flush(a), 'timeout_now').index, 2)
 })
 
-test('E17: a successor and another candidate never lead the same term', () => {
+test('a successor and another candidate never lead the same term', () => {
   const group = led(configuration(['a', 'b', 'c', 'd', 'e']))
   group.raft('d').forgetLeader()
   group.raft('d').campaign()

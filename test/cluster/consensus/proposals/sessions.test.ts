@@ -96,7 +96,7 @@ test('however the log is cut into batches, and whenever a peer restarts, the sam
   )
 })
 
-test('the start of a peer that was used least lately in the log is forgotten first, with all its rows', async () => {
+test('the least recently used session is forgotten first, with all its rows', async () => {
   await using store = await open()
   const sessions = new Sessions({ max: 2 })
   const of = (from: number, sequence = 1) => ({ origin: origin(from), sequence, answeredBelow: 1 })
