@@ -3,7 +3,7 @@
 import type { Json } from '../../../src/api/json/fields.ts'
 import { containingPinJson, denyReasonMax, denyRulesMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { blockKey, type Finding, gapsOf, isComplete, TakedownSearch } from '../../../src/client/takedown-steps.ts'
+import { blockKey, type Finding, gapsOf, isComplete, type Rejected, TakedownSearch } from '../../../src/client/takedown-steps.ts'
 import { ClusterError, invalid, refused } from '../../../src/errors.ts'
 import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
@@ -67,7 +67,9 @@ export const denyAddCommand = command({
     if (!yes && !dryRun && !canAsk(input)) throw invalid('this deletes content: add --yes to do it, or --dry-run to see what it selects')
     await using client = connect(options)
     const targets = await Array.fromAsync(input.items)
-    const { findings, rejected } = await search(client, targets, { searchMs, pinsMax: dryRun || json ? listedPinsMax : shownPinsMax })
+    const searched = await search(client, targets, { searchMs, pinsMax: dryRun || json ? listedPinsMax : shownPinsMax })
+    const { findings } = searched
+    const rejected = searched.rejected.map(withWildcardAdvice)
     if (targets.length === 1 && rejected[0]) throw rejected[0].error
     const isAsked = !yes && !dryRun
     printSearch({ findings, rejected }, { isAsked, dryRun, json })
@@ -117,6 +119,13 @@ async function search(
   onProgress()
   await search.run(client, targets, { pinsMax, waits: () => performance.now() < endMs, onProgress })
   return search
+}
+
+/** Kubo's denylists name a folder with all its files as `/ipfs/CID/*`. Here that is the path of a file. */
+function withWildcardAdvice({ target, error }: Rejected): Rejected {
+  if (!target.endsWith('/*')) return { target, error }
+  const message = `${target} leads to no file, and "*" is not a wildcard: leave it out to deny the folder`
+  return { target, error: new ClusterError(error.fault, message, { cause: error }) }
 }
 
 function printSearch(

@@ -92,6 +92,7 @@ test('a defanged file name is restored, and a table or too long a list is refuse
   const tried = (list: string) => subject.pipe(list, 'deny', 'add', '-', '--dry-run')
   const { out } = await tried(`* hxxps://ipfs[.]io/ipfs/${site}/login[.]html`)
   assert.match(out, new RegExp(`leads to ${page}\n.*OTHER FILES of these pins go`, 's'))
+  assert.match((await tried(`/ipfs/${site}/*`)).err, /"\*" is not a wildcard: leave it out/)
   assert.match((await tried(`${page},phishing`)).err, /line 1.*"cut -d, -f1"/)
   assert.match((await tried(`${page}\n`.repeat(50_001))).err, /has 50001 addresses, and a cluster has at most 50000/)
 })
