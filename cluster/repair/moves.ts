@@ -170,8 +170,8 @@ export class Moves {
   }
 
   /**
-   * Such a move waits for all others, but repairs do not wait for it: the peer of a balance may be off for maintenance, and a pin with no
-   * copy or with all must take no place from a last copy. A limit that the operator has chosen holds for all but a balance together.
+   * A background move waits for all others, and must not use the slots of last-copy repairs: the peer of a balance may be off for
+   * maintenance, and a pin with no copy or with all is not urgent. A limit that the operator has chosen holds for all but a balance together.
    */
   #isBackground({ isBalance = false, hasSource = true, isSpreading = false }: MoveOptions): boolean {
     return isBalance || ((!hasSource || isSpreading) && this.#settings.isElastic === true)

@@ -2,6 +2,9 @@
  * Limits the pins that make Kubo look for providers. A call that has had no block for a second starts a lookup of up to 10 s, and Kubo runs
  * eight at a time for all its clients (boxo, `ProviderQueryManager`). So a pin first gets that second, for the connected nodes, and then
  * needs a slot in the lane `lookup`. Without one, a new pin waits in the queue, and a retry ends.
+ *
+ * For example, a list of 500 CIDs that no node provides would fill Kubo's eight lookups for ten minutes, and a client's read would wait
+ * behind them. With slots, a few of them look at a time, and a pin whose blocks are at a member needs no slot at all.
  */
 import { blockCid } from '../../src/blocks/cids.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'

@@ -32,7 +32,7 @@ export interface CopyRecord {
   readonly error: string
   /** Only meaningful with an `error`. */
   readonly errorCode?: CopyErrorCode | undefined
-  /** How many attempts failed in a record; at most 15 are stored. Only meaningful with an `error`, and then 1 if absent. */
+  /** How many attempts failed in a row; at most 15 are stored. Only meaningful with an `error`, and then 1 if absent. */
   readonly attempts?: number
   /**
    * The name that Kubo's pin got from the cluster, or had when the cluster first saw it. If the pin has another one now, it was

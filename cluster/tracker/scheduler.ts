@@ -89,7 +89,7 @@ export class Scheduler {
   /** Called with each CID whose status or progress has changed. They must not throw. */
   readonly listeners = new Listeners<[cid: Cid]>()
   readonly #counts = { pin_queued: 0, pinning: 0, pin_error: 0, unpin_queued: 0, unpinning: 0, unpin_error: 0 }
-  /** Of the bytes of each pin that has begun. It starts anew with each attempt. */
+  /** Download rate of each started pin. It starts anew with each attempt. */
   readonly #rates = new Map<Cid, Rate>()
   /** Since the first of the pins that wait or run was queued. */
   #meter: TransferMeter | undefined

@@ -94,7 +94,7 @@ test('a follower keeps its pins, whatever the publisher says', { timeout: 180_00
   await publisher.publish(new Map([...pins].slice(1)), 6, { signer: new SigningKey(SigningKey.newSeed()) })
   await says(/signature of the record is wrong/)
   publisher.nonsense = 'no'
-  await says(/no list comes from the publisher, and what is here stays/)
+  await says(/no list comes from the publisher, and existing pins are kept/)
   publisher.nonsense = null
   assert.equal((await follower.status())?.pins, 40)
 

@@ -73,7 +73,7 @@ export function massRemovalProblem({ by, key, since, until, requests, held }: Ma
 
 function restoreCommand({ by, since, until }: Selection): string {
   // After a space, a name that begins with a hyphen would be read as an option.
-  const author = `--by${by.startsWith('-') ? '=' : ' '}${shellWord(by)}`
+  const author = `--by${by.startsWith('-') ? '=' : ' '}${escapedShellWord(by)}`
   return `flotilla trash restore ${author} --since ${formatTime(since)}${until === undefined ? '' : ` --until ${formatTime(until)}`}`
 }
 
@@ -81,7 +81,7 @@ function restoreCommand({ by, since, until }: Selection): string {
  * Quotes a word for the shell. It also escapes what would not arrive unchanged: the quotes around a command, control characters, and what a
  * chat message defuses.
  */
-function shellWord(text: string): string {
+function escapedShellWord(text: string): string {
   if (/^[\w.,:/+-]+$/.test(text)) return text
   if (!/['"@<>\p{C}]/u.test(text)) return `'${text}'`
   const escaped = (character: string) => Buffer.from(character).toString('hex').replace(/../g, '\\x$&')

@@ -141,7 +141,7 @@ export class Subscription {
       }
     }
     const what = hasAnswered ? 'what answers is not the publisher, or not up to date' : 'no list comes from the publisher'
-    this.#contactProblem = addresses.length === 0 ? '' : `${what}, and what is here stays: ${reasons.join('; ')}`
+    this.#contactProblem = addresses.length === 0 ? '' : `${what}, and existing pins are kept: ${reasons.join('; ')}`
     await this.#lookUpIpns({ signal })
     return undefined
   }
