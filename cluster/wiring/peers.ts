@@ -83,7 +83,7 @@ export function buildPeers(
       machines: () => pinset.machines.size > 0,
       tokens: () => pinset.tokens.byName.size > 0,
       changes: () => pinset.hasCalls,
-      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0,
+      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0
     }
   })
   const duties = new MachineDuties({ consensus, pinset, capabilities, time, emit, requireState })

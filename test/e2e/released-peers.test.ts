@@ -10,7 +10,9 @@ import { collect, streamOf } from '../support/stream.ts'
 
 const skip = !(await isKnown(releases['0.2.0'])) && 'this clone lacks the commit of 0.2.0'
 
-test('a peer of 0.2.0 removes nothing for a call about one owner, and keeps no token without the limit that was asked for', { skip }, async () => {
+test('a peer of 0.2.0 removes nothing for a call about one owner, and keeps no token without the limit that was asked for', {
+  skip
+}, async () => {
   await using kubo = await FakeKubo.start()
   await using daemon = await TestDaemon.start(
     kubo.api,

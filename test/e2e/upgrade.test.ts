@@ -106,6 +106,10 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
     if (number < 2) await checkTablesInMixedCluster(cluster, number)
     // It is large enough for a pipeline, which runs through old and new peers.
     await upload(0, randomBytes(3 << 20).toString('hex'))
+    // The old peer accepts this value only if every member reports its capability.
+    await using last = cluster.client(2)
+    await last.changeConfig({ set: { pin_wait: 'available' } })
+    await last.changeConfig({ unset: ['pin_wait'] })
   }
   await until('removals go into the trash', async () => (await collect(first.trash({ limit: 1 }))).length > 0)
   await ofSite(2, client => client.unpin(owned))
@@ -164,7 +168,7 @@ async function catchUp(client: FlotillaClient): Promise<void> {
   await collect(client.allocations({ consistency: 'linearizable', limit: 1 }))
 }
 
-/** Reads the command lines of the peers, because a checkout reports the version of the last release until the next one is made. */
+/** Reads the command lines of the peers, because a checkout may still report the version of the last release. */
 async function peersRunning(cluster: LocalCluster, program: string): Promise<readonly number[]> {
   const pids = await Array.fromAsync(cluster.peers.keys(), number => cluster.pidOf(number))
   return pids.flatMap((pid, number) => (readFileSync(`/proc/${pid}/cmdline`).includes(program) ? [number] : []))

@@ -13,7 +13,7 @@ import {
   type PeerDenyState
 } from '../../../src/api/takedown.ts'
 import { requireDeniable, requireReason } from '../../../src/deny-refusals.ts'
-import { isFault, refused } from '../../../src/errors.ts'
+import { refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { multihashOf } from '../../../src/text/codec.ts'
