@@ -6,7 +6,6 @@
  * Who has taken it is not stored: after a restart all get it again, which does no harm.
  */
 import { z } from 'zod'
-import { blockCid } from '../../../src/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
