@@ -20,7 +20,7 @@ jobs:
           - npm run test:long -- freeze lag
           - npm run test:long -- chaos:raft
           - npm run test:long -- chaos:etcd
-          - npm run soak -- --minutes 30
+          - npm run soak -- --minutes 30 --out /tmp/soak
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
@@ -50,3 +50,12 @@ jobs:
 
       # Without root, the tests that need network namespaces or mounts would be skipped.
       - run: sudo --preserve-env env "PATH=$PATH" ${{ matrix.command }}
+
+      # The long tests print their failures, but the soak writes the logs of its peers to files.
+      - if: failure() && contains(matrix.command, 'soak')
+        uses: actions/upload-artifact@v4
+        with:
+          name: soak
+          path: |
+            /tmp/soak/logs
+            /tmp/soak/resources.*
