@@ -54,7 +54,7 @@ const collectCommand = command({
         alias: 'y',
         default: false,
         global: false,
-        describe: 'Do not ask before deleting the content of a mass removal'
+        describe: 'Do not ask before deleting the content of a mass removal, or what may be left of pins without a copy'
       })
       .command(pauseCommand)
       .command(resumeCommand)
@@ -64,7 +64,10 @@ const collectCommand = command({
     const overview = await client.overview()
     const { peers, answeredBy, problemDetails = [] } = overview
     describeGcPauses(overview).forEach(noteLine)
-    await warnOfMassRemoval(problemDetails, { yes })
+    const warnings = [...massRemovalWarnings(problemDetails), ...lostPinWarnings(problemDetails)]
+    warnings.forEach(noteLine)
+    // A script goes on, because it may have made the removal.
+    if (warnings.length > 0 && !yes && process.stdout.isTTY && canAsk()) await confirm('Collect garbage?')
     const names = new Map(peers.map(({ id, name }) => [id, name]))
     const asked = peers.filter(({ id }) => !local || id === answeredBy)
     const removed = new Map<PeerId, number>(asked.map(({ id }) => [id, 0]))
@@ -97,11 +100,16 @@ const collectCommand = command({
 
 export const ipfsCommand = group('ipfs', [collectCommand])
 
-/** A collection makes a mistaken removal permanent, unless its content is held. A script goes on, because it may have made the removal. */
-async function warnOfMassRemoval(problems: readonly Problem[], { yes }: { readonly yes: boolean }): Promise<void> {
+/** A collection makes a mistaken removal permanent, unless its content is held. */
+function massRemovalWarnings(problems: readonly Problem[]): readonly string[] {
   const removals = problems.filter(({ code }) => code === 'mass-removal')
   const unheld = removals.reduce((sum, { figures: { requests = 0, held = 0 } }) => sum + requests - held, 0)
-  if (unheld <= 0) return
-  noteLine(`This deletes the content of a mass removal of ${counted(unheld, 'pin request')}, which "flotilla health" describes.`)
-  if (!yes && process.stdout.isTTY && canAsk()) await confirm('Collect garbage?')
+  if (unheld <= 0) return []
+  return [`This deletes the content of a mass removal of ${counted(unheld, 'pin request')}, which "flotilla health" describes.`]
+}
+
+/** These problems advise against a collection, while that of a full Kubo, which an outage often brings too, advises one. */
+function lostPinWarnings(problems: readonly Problem[]): readonly string[] {
+  if (!problems.some(({ code }) => code === 'pins-lost-everywhere' || code === 'holders-unreachable')) return []
+  return ['Some pins have no copy that can be read, and this may delete their last blocks: see "flotilla health".']
 }

@@ -37,6 +37,8 @@ export function whyNotReady(status: ConsensusStatus, context: ReadinessContext):
 function whyRemoved(removedAt: number, { self, removedMs }: ReadinessContext): string {
   const since =
     removedMs === null ? `by entry ${removedAt}` : `on ${formatTime(Math.floor(removedMs / 1_000) * 1_000)} (entry ${removedAt})`
-  const advice = `"flotilla peers add --peer ${self}" on a member prints an invitation. Move the data folder aside here, and give that line to "flotilla init --join -"`
+  const advice =
+    `"flotilla peers add --peer ${self}" on a member prints an invitation. Stop this peer, move its "data" folder aside, and give that line to "flotilla init --join -". ` +
+    'Unless another program pins in its Kubo, start it with CLUSTER_FLOTILLA_TAKEOVERPINS=true, or its present pins stay after an unpin'
   return `this peer was removed from the cluster ${since}. It keeps its data and changes nothing: ask another peer. To let it in again, ${advice}`
 }

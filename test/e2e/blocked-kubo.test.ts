@@ -1,14 +1,18 @@
 /** A Kubo that waits for a garbage collection, refuses to check for missing blocks, or cannot count them: none of this is damage, and no pin fails for it. */
 import assert from 'node:assert/strict'
+import { readFile, writeFile } from 'node:fs/promises'
 import { request } from 'node:http'
+import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, IpfsPath, PeerStatus } from '../../src/types.ts'
+import { start } from '../support/command.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 import { documentedPaths } from '../support/kubo-paths.ts'
+import { advised, untilEnded, untilProblem } from '../support/remedies.ts'
 import { until } from '../support/until.ts'
 
 async function added(kubo: TestKubo, text: string, options = ''): Promise<Cid> {
@@ -167,7 +171,7 @@ test('a secret for the documented paths is enough for everything that a peer doe
   assert.doesNotMatch(daemon.log, /denied/i)
 })
 
-test('a Kubo that does not let its peer check for missing blocks has no damaged pins, and health names it', async () => {
+test('a Kubo that does not let its peer check for missing blocks has no damaged pins, and health names it until the advised paths are allowed', async () => {
   await using opened = new AsyncDisposableStack()
   const { kubo, daemon } = await limited(
     documentedPaths().filter(path => !/dag|block/.test(path)),
@@ -182,4 +186,15 @@ test('a Kubo that does not let its peer check for missing blocks has no damaged 
   await until('health names it', async () =>
     /its pins cannot be verified: .*\/api\/v0\/dag\/stat/.test((await client.overview()).problems.join())
   )
+
+  const problem = await untilProblem(client, 'pin-checks-refused')
+  const file = join(kubo.folder, 'config')
+  const config = JSON.parse(await readFile(file, 'utf8'))
+  config.API.Authorizations.peer.AllowedPaths.push(...(problem.help[0]?.text.match(/\/api\/v0[\w/]+/g) ?? []))
+  await writeFile(file, JSON.stringify(config))
+  await kubo.stop()
+  await kubo.run()
+  await untilEnded(client, 'kubo-unreachable')
+  assert.equal((await start([...advised(problem, 'flotilla pin recover'), '--host', daemon.rest])).code, 0)
+  await untilEnded(client, 'pin-checks-refused')
 })

@@ -1,9 +1,13 @@
 /** Peers that have no addresses of each other: daemons on machines of their own, without Kubo. */
 import assert from 'node:assert/strict'
+import { rename } from 'node:fs/promises'
+import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import { initFolder } from '../../cli/folder/peer-folder.ts'
 import type { Overview } from '../../src/types.ts'
+import { inline } from '../support/cids.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
+import { advised, advisedVariables, untilEnded, untilProblem } from '../support/remedies.ts'
 import { until } from '../support/until.ts'
 
 const secret = { CLUSTER_SECRET: 'ab'.repeat(32) }
@@ -92,7 +96,10 @@ describe('discovery', { concurrency: 2 }, () => {
     await formOneCluster(all)
   })
 
-  test('two clusters with one secret that come to see each other stay two, and health names them', { skip, timeout }, async () => {
+  test('two clusters with one secret that come to see each other stay two, until the advice of health merges them', {
+    skip,
+    timeout
+  }, async () => {
     await using machines = await Machines.open()
     const [a, b] = [machines.add(), machines.add()] as const
     for (const machine of [a, b]) await machine.start(secret)
@@ -114,6 +121,20 @@ describe('discovery', { concurrency: 2 }, () => {
       assert.equal((await client.overview()).peers.length, 1)
       assert.match(machine.daemon.output, /another cluster with the same secret/)
     }
+
+    await using client = a.client()
+    const problem = await untilProblem(client, 'other-cluster')
+    const file = { 'pins.ndjson': join(machines.folder, 'pins.ndjson') }
+    const cid = inline('only in the second cluster')
+    b.flotilla(['state', 'import'], `${cid}\n`)
+    b.flotilla(advised(problem, 'flotilla state export', file))
+    await b.daemon.stop()
+    await rename(join(b.folder, 'data'), join(b.folder, 'data.old'))
+    b.startPrepared(advisedVariables(problem), '--bootstrap', '/ip4/10.5.0.1/tcp/9096')
+    await formOneCluster([a, b])
+    a.flotilla(advised(problem, 'flotilla state import', file))
+    assert.ok(await client.allocation(cid))
+    await untilEnded(client, 'other-cluster')
   })
 
   test('a peer that nobody can dial and a server that knows no address of it form one cluster, also if the first one founds it', {

@@ -14,6 +14,7 @@ import { parseCid } from '../../src/text/codec.ts'
 import type { IpfsPath } from '../../src/types.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
 import { type KuboConfig, kuboProgram, TestKubo } from '../support/kubo.ts'
+import { untilEnded } from '../support/remedies.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
@@ -189,6 +190,7 @@ test('a tracked name follows its source, but not to a version whose root underst
   await track(root, 10_000)
   await until('the second version is pinned', async () => (await versions()).length === 2, 90_000)
   assert.deepEqual(await versions(), [`${root} pinned`, `${small} pinned`])
+  await untilEnded(client, 'name-behind-source')
   await client.removeName('mirror')
 })
 

@@ -18,6 +18,7 @@ import { otherVersionOf, parseCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { untilEnded, untilProblem } from '../support/remedies.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
@@ -141,9 +142,11 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
   // Evidence for: Takedown
   test('the blocks go from a Kubo that was down, and once nothing keeps them; shared chunks stay', async () => {
     await world.kubo(2).run()
+    await untilProblem(operator(), 'denied-content-kept')
     await world.kubo(1).call(`pin/rm?arg=${otherVersionOf(cids.file)}`)
     await world.kubo(1).call('files/rm?arg=/site&recursive=true')
     await untilStates(cids.file, ['peer-0 removed', 'peer-1 removed', 'peer-2 removed'])
+    await untilEnded(operator(), 'denied-content-kept')
 
     assert.deepEqual(await Promise.all(world.kubos.map(chunksIn)), [[0, 1, 2], [0], [0]])
     for (const kubo of world.kubos) assert.ok(await isWhole(kubo, cids.unrelated))

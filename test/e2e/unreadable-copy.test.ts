@@ -9,6 +9,7 @@ import { promisify } from 'node:util'
 import { ensureKubo } from '../../cli/up/kubo-binary.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
+import { untilEnded } from '../support/remedies.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
@@ -53,4 +54,5 @@ test('a copy that Kubo cannot read does not replace a good one, health names it,
   await client.recover(cid)
   await until('the pin has moved', async () => (await world.holders(cid)).join() === '0', 90_000)
   assert.deepEqual([await isReadable(0), (await copy())?.status], [true, 'pinned'])
+  await untilEnded(client, 'pins-unreadable')
 })

@@ -393,4 +393,4 @@ export class EtcdConsensus implements Consensus {
 }
 
 const full =
-  'etcd is full, so nothing new can be stored; unpinning works. Make room there on each of its members: "etcdctl compact --physical", then "etcdctl defrag", then "etcdctl alarm disarm", or start it with a larger --quota-backend-bytes.'
+  'etcd is full, so nothing new can be stored; unpinning works. Make room with "etcdctl compact --physical REVISION" ("etcdctl endpoint status --write-out json" has the revision) and "etcdctl defrag --cluster", or restart its members with a larger --quota-backend-bytes. In both cases, then run "etcdctl alarm disarm".'

@@ -57,7 +57,7 @@ export class Reach {
     const isTransient = reached >= needed
     const why = isTransient
       ? `${counts}${names}. An election is under way`
-      : `${counts}, ${needed} are needed${names}. Start them, or repair the network. If their addresses have changed, put the new ones in cluster.peer_addresses, and restart this peer. Only if they are lost for good: "flotilla recover" continues without them`
+      : `${counts}, ${needed} are needed${names}. Start them, or repair the network. If their addresses have changed, put the new ones in cluster.peer_addresses, and restart this peer. Only if they are lost for good: stop this peer, and "flotilla recover" continues without them`
     return { what: 'There is no leader', until: 'there is a leader', why, isTransient, missing: missing.map(({ id }) => id), voters: ids }
   }
 

@@ -100,7 +100,7 @@ function* targetProblems(target: WatchedTarget, nowMs: number): Iterable<Detecte
   if (nowMs > dueAt) {
     const what = `No backup has reached ${name} since ${second(endedAt)}`
     const advice = `If its backups are rarer, or it is retired, say so with "flotilla backup expect <duration|never> --target ${id}"`
-    yield detected('backups-stopped', attributes, what, 'check the job that runs "flotilla backup create"', advice)
+    yield detected('backups-stopped', attributes, what, 'check the job that runs "flotilla backup create TARGET"', advice)
   }
   if (pins > 0) {
     const what = `The backup of ${second(endedAt)} in ${name} lacks the content of ${counted(pins, 'pin')}`
@@ -128,7 +128,7 @@ function clusterProblems({ completeAt, last, dueAt }: BackupStatus, nowMs: numbe
   if (nowMs > dueAt) {
     const what = last === null ? 'No backup was made in the expected time' : `No backup has ended since ${second(last.endedAt)}`
     const advice = [
-      'check the job that runs "flotilla backup create"',
+      'check the job that runs "flotilla backup create TARGET"',
       ...(last?.isComplete === false ? [complete] : []),
       'If backups are rarer, or have ended on purpose, say so with "flotilla backup expect <duration|never>"'
     ]

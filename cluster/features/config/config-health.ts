@@ -46,7 +46,9 @@ export function ignoredSettings(stored: StoredConfig): PeerCheck {
 export function tooFewMembers(members: number, { replicationMin = -1 }: Partial<Policy>): readonly DetectedProblem[] {
   if (replicationMin <= members) return []
   const what = `New pins without factors of their own fail, because they need ${replicationMin} members, and the cluster has ${members}`
-  return [detected('too-few-members', { urgency: 'act' }, what, 'add a peer, or lower replication_factor_min with "flotilla config set"')]
+  return [
+    detected('too-few-members', { urgency: 'act' }, what, `add a peer, or run "flotilla config set replication_factor_min=${members}"`)
+  ]
 }
 
 function describeGroups(groups: ReadonlyMap<string, readonly MemberConfig[]>, labelOf: (value: string) => string): string {

@@ -16,5 +16,5 @@ const brokenGateway: PeerCheck = ({ id, name, kuboError }, report) => {
   // If all of Kubo is down, another problem says so.
   if (kuboError !== '' || !gatewayError) return []
   const what = `${name}: its gateway is down, because ${lowerFirst(gatewayError)}`
-  return detected('gateway-broken', ofPeer(id, 'act'), what, `Start it, or ${gatewayAdvice}`)
+  return detected('gateway-broken', ofPeer(id, 'act'), what, `Start it, or ${gatewayAdvice}`, 'A new address needs a restart of the peer')
 }

@@ -60,7 +60,7 @@ function unresolved(found: readonly NonNullable<Findings['unresolved']>[]): Dete
   const what = `Other nodes may not resolve ${text} by IPNS, or get an old version, because ${cause}`
   const advice = [
     reason === undefined
-      ? 'Check that the Kubos reach the DHT ("ipfs stats dht"). If they are not meant to, set Routing.Type to none'
+      ? 'Check that the Kubos reach the DHT ("ipfs stats dht"). If they are not meant to, set Routing.Type to none, and restart them'
       : 'Check that Kubo allows name/put and name/get, and that its clock is right',
     'The gateways of the cluster are not affected'
   ]

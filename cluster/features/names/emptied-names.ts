@@ -42,7 +42,7 @@ export class EmptiedNames {
     if (labels.length === 0) return []
     const which = labels.length === 1 ? `the name ${labels[0]}` : `${labels.length} names (${namesOf(labels)})`
     const what = `The current version of ${which} is no longer pinned, so it is not served`
-    const advice = ['"flotilla name history" shows whether it was taken down', 'Deploy again, roll back, or remove the name']
+    const advice = ['"flotilla name history NAME" shows whether it was taken down', 'Deploy again, roll back, or remove the name']
     return [
       detected('name-without-content', { urgency: prefix === '' ? 'later' : 'act', figures: { names: labels.length } }, what, ...advice)
     ]

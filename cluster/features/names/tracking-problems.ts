@@ -22,7 +22,7 @@ export function trackedNamesBehind(section: NamesBehind | undefined): DetectedPr
     behind === 1 ? `The tracked name ${first.label}` : `Of ${behind} tracked names (${namesOf(labels, behind)}), ${first.label}`
   const advice = [
     'The versions that are pinned stay, and the leader tries again',
-    'To correct the source or raise the limit, repeat "flotilla name track" with --name and --max-bytes'
+    'To correct the source or raise the limit, run "flotilla name track SOURCE --name NAME --max-bytes SIZE"'
   ]
   const what = `${subject} cannot follow its source: ${first.reason}`
   return [detected('name-behind-source', { urgency: 'act', figures: { names: behind } }, what, ...advice)]

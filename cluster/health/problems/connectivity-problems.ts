@@ -10,7 +10,8 @@ const missedMs = 10_000
 
 const adviceForKubos = 'one must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise)'
 const adviceForPeers = 'let one of them accept connections from the other (cluster.listen_multiaddress, port 9096 by default)'
-const adviceForNat = 'If that port is published by a container or a router, set cluster.announce_multiaddress to the address outside'
+const adviceForNat =
+  'If that port is published by a container or a router, set cluster.announce_multiaddress to the address outside, and restart that peer'
 
 export function connectivityProblems(peers: readonly PeerHealth[], reportOf: ReportOf): DetectedProblem[] {
   // A peer that this one cannot reach is a separate problem, and its last report may be stale.
@@ -47,6 +48,7 @@ function keylessKubos(peers: readonly PeerHealth[], reportOf: ReportOf): Detecte
       { urgency: 'act', peers: keyless.map(({ id }) => id) },
       `The Kubo of ${peerNames(keyless)} has no swarm.key, so it gets no copies from the private swarm of ${peerNames(keyed)}, and its peer refuses uploads`,
       'Copy swarm.key into its repository, and restart it',
+      'From 0.37 on, Kubo starts with that file only after "ipfs config profile apply autoconf-off"',
       'If no private swarm is intended, remove that file from the other Kubos instead'
     )
   ]

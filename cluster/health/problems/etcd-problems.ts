@@ -52,7 +52,7 @@ function badMember(endpoint: string, findings: readonly Finding[]): DetectedProb
   const attributes = { about: endpoint, peers: findings.map(({ peer }) => peer.id) }
   const has = (fault: string) => findings.some(finding => finding.fault === fault)
   if (has('learner')) {
-    const remedy = 'promote it ("etcdctl member promote"), or take it out of consensus.etcd.endpoints'
+    const remedy = 'promote it ("etcdctl member promote ID"), or take it out of consensus.etcd.endpoints and restart the peers'
     return detected(
       'etcd-member-unusable',
       { ...attributes, urgency: 'later' },

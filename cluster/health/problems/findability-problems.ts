@@ -9,7 +9,7 @@ type Findings = NonNullable<Report['findability']>
 type Peer = Pick<PeerHealth, 'id' | 'name' | 'kuboError'>
 
 const hourMs = 3_600_000
-const ifPrivate = 'If its content is not meant to be found, set Provide.Enabled to false'
+const ifPrivate = 'If its content is not meant to be found, set Provide.Enabled to false, and restart Kubo'
 const fewerCids =
   'with Kubo 0.42 or later set Provide.Strategy to "pinned+entities" or "roots", which announce fewer CIDs (the first with Import.FastProvideDAG, or new files wait a day)'
 

@@ -37,7 +37,7 @@ export const failingKubo: PeerCheck = ({ id, name, kuboError }, report) => {
 }
 
 function remedyFor(code: CopyErrorCode): string {
-  if (code === 'login_refused') return 'Allow /api/v0/pin for the secret of this peer (API.Authorizations)'
+  if (code === 'login_refused') return 'Allow /api/v0/pin for the secret of this peer (API.Authorizations), and restart that Kubo'
   if (code === 'other')
     return 'Other peers could make the same copies: check the log, disk and connections of that Kubo, and then restart it'
   return 'Check its disk, and then restart that Kubo: after one failed write, its database refuses all others until then'
@@ -80,7 +80,8 @@ export const refusedScrub: PeerCheck = ({ id, name }, { inspectionError: error }
     'pin-checks-refused',
     ofPeer(id, 'later'),
     `${name}: its pins cannot be verified: ${error.replace(/\.$/, '')}`,
-    'Allow /api/v0/block/get, /api/v0/dag/stat and /api/v0/block/stat for the secret of this peer (API.Authorizations), and raise the timeout of any proxy in front of Kubo',
+    'Allow /api/v0/block/get, /api/v0/dag/stat and /api/v0/block/stat for the secret of this peer (API.Authorizations) and restart that Kubo, or raise the timeout of any proxy in front of Kubo',
+    'The next attempt can be an hour away, so then run "flotilla pin recover"',
     'Until then, copies that move to this peer also stay where they were'
   )
 }

@@ -17,8 +17,11 @@ export function otherClusters(view: HealthView): readonly DetectedProblem[] {
       'other-cluster',
       { urgency: 'act', peers: displaced.map(({ id }) => id), figures: { clusters: byCluster.size } },
       `Another cluster with the same secret is at ${addresses.join(' and ')}${place}, and neither copies the pins of the other`,
-      'To merge them: "flotilla state export" on one of them, stop all its peers, move their "data" folders aside, start them with --bootstrap and an address of the other, and import',
-      'To keep both: "flotilla secret replace" on one'
+      'To merge them, run "flotilla state export --file pins.ndjson" in one, or make a backup if it has tokens, names or deny rules',
+      'Stop its peers, move their "data" folders aside, and start them with --bootstrap and an address of the other',
+      'Unless other programs pin in their Kubos, set CLUSTER_FLOTILLA_TAKEOVERPINS=true for that start, or their present pins stay after an unpin',
+      'Then run "flotilla state import --file pins.ndjson", or restore the backup',
+      'To keep both, run "flotilla secret replace" in one whose members all answer'
     )
   ]
 }

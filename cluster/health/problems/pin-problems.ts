@@ -47,7 +47,9 @@ export function unreachablePins(view: HealthView): readonly DetectedProblem[] {
   const what = `${counted(count, 'pin')} cannot be read, because no Kubo that answers has a copy${which}`
   const advice = [
     `${they} cannot be copied to other peers either, so bring back ${peerNames(silent)}`,
-    `If that is impossible, restore ${them} with "flotilla backup restore TARGET --lost"`,
+    // A restore writes only to the holders of a pin.
+    'If that is impossible, start an empty Kubo there, or give the peer up with "flotilla peers rm --force NAME"',
+    `Then restore ${them} with "flotilla backup restore TARGET --lost"`,
     'Until then, do not collect garbage: a former holder may still have the blocks',
     `To list ${them}, run "flotilla status --shortage unreachable"`
   ]

@@ -120,8 +120,6 @@ function differingStates(peers: Peers, { self, differs }: Observed): DetectedPro
     return index === undefined ? [] : [{ id, name, index }]
   })
   const own = peers.find(({ id }) => id === self)?.name ?? 'this peer'
-  const remedy =
-    'stop it, move its data folder aside, and let it join again with a new identity. Export its pins first, in case only it has some'
   const code = 'state-differs'
   if (diverged.length > others.length / 2 && others.length > 1) {
     const names = diverged.map(({ name }) => name).join(' and ')
@@ -131,14 +129,24 @@ function differingStates(peers: Peers, { self, differs }: Observed): DetectedPro
         code,
         ofPeer(self, 'act', { index }),
         `${own} has a different state from ${names} at index ${index}, so its state is wrong`,
-        remedy
+        ...adviceForDiverged(self, own)
       )
     ]
   }
   return diverged.map(({ id, name, index }) => {
     const what = `${name} has a different state from ${own} at index ${index}, although both have applied the same changes`
-    return detected(code, ofPeer(id, 'act', { index }), what, remedy)
+    const doubt = others.length === 1 ? ['Two peers cannot tell which of them is wrong, so first compare their pins'] : []
+    return detected(code, ofPeer(id, 'act', { index }), what, ...doubt, ...adviceForDiverged(id, name))
   })
+}
+
+/** A member that comes back with an empty data folder is refused, so it has to be removed first. */
+function adviceForDiverged(id: PeerId, name: string): readonly string[] {
+  return [
+    `Run "flotilla state export --file pins.ndjson" at ${name}, in case only it has some pins`,
+    `Then run "flotilla peers rm ${id}" at another peer`,
+    `After that, the health of ${name} says how it joins again`
+  ]
 }
 
 /** Why this peer, or the whole cluster, does not work. */
@@ -198,8 +206,8 @@ function unreachableKubos(peers: Peers, observed: Observed, restoring: Report['r
 function outageRemedy(report: Report | undefined): string {
   if (report?.isKuboDiskHung) return 'Its disk hangs: check that disk, and the log of the kernel'
   if (isReported(reasons.loginRefused, report))
-    return 'Set flotilla.kubo_authorization in service.json to a secret from API.Authorizations of that Kubo'
-  return 'Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json'
+    return 'Set flotilla.kubo_authorization in service.json to a secret from API.Authorizations of that Kubo, and restart the peer'
+  return 'Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json and restart the peer'
 }
 
 interface Repinning extends Pick<DetectedProblem, 'urgency' | 'figures'> {
@@ -239,7 +247,7 @@ const lostPins: PeerCheck = ({ id, name, kuboError }, { lost }) => {
 const brokenIpfsProxy: PeerCheck = ({ id, name }, { doorError: error }) => {
   if (!error) return []
   const advice =
-    'Correct api.ipfsproxy.node_multiaddress in service.json, or remove it: then the proxy uses the Kubo of ipfs_connector.ipfshttp'
+    'Correct api.ipfsproxy.node_multiaddress in service.json, or remove it to use the Kubo of ipfs_connector.ipfshttp, and restart the peer'
   return detected(
     'ipfs-proxy-broken',
     ofPeer(id, 'act'),
@@ -254,7 +262,7 @@ function undeliveredNotices(answering: Peers, reportOf: ReportOf): DetectedProbl
   const errors = senders.flatMap(({ id }) => reportOf(id)?.notices?.error ?? [])
   if (errors.length === 0 || errors.length < senders.length) return []
   const what = `Notifications are not delivered, because the receiver of ${senders.map(({ name }) => name).join(', ')} ${errors[0]}`
-  const advice = ['Correct flotilla.notify_url, or fix the receiver', '"flotilla health --notify" tries it']
+  const advice = ['Fix the receiver, or correct flotilla.notify_url and restart the peer', '"flotilla health --notify" tries it']
   return [detected('notices-undelivered', { urgency: 'act', peers: senders.map(({ id }) => id) }, what, ...advice)]
 }
 
@@ -303,9 +311,10 @@ function sharedKubos(peers: Peers, reportOf: ReportOf): DetectedProblem[] {
     // A machine that has lost its peer's folder comes back as a new member with the same name.
     const isReplaced = ({ name, role }: PeerHealth) => role === 'unreachable' && members.some(one => one.name === name && one.role !== role)
     const former = members.find(isReplaced)
+    // Without --force the removal is refused if only that Kubo has a pin, although the Kubo stays.
     const remedy = former
-      ? `remove the former peer of that machine with "flotilla peers rm ${former.id}"`
-      : 'give each a Kubo of its own (node_multiaddress in service.json); if a repository was copied, stop its Kubo and run "ipfs key rotate -o old"'
+      ? `remove the former peer of that machine with "flotilla peers rm --force ${former.id}", and leave the Kubo running`
+      : 'give each a Kubo of its own (node_multiaddress in service.json), and restart those peers; if a repository was copied, stop its Kubo, run "ipfs key rotate -o old", and start it again'
     return [detected('kubo-shared', { about: kubo, urgency: 'act', peers: members.map(({ id }) => id) }, what, remedy)]
   })
 }

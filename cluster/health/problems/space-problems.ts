@@ -19,21 +19,28 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
       ofPeer(id, 'act'),
       `${name}: its Kubo is full (Datastore.StorageMax), so it takes no new pins`,
       ...adviceForGarbage(report),
-      adviceForSpace,
+      adviceForLimit,
+      ...adviceForPins,
       ...adviceForHeld(held)
     )
   const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
   const advice = [
     ...adviceForGarbage(report),
-    'If a collection frees too little, free up disk space, add a peer, or remove pins',
+    'If a collection frees too little, free up disk space',
+    ...adviceForPins,
     ...adviceForHeld(held),
     adviceForOtherDisk
   ]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 
-const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false'
-const adviceForSpace = 'If a collection frees too little, raise the limit if its disk has free space, add a peer, or remove pins'
+const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false, and restart the peer'
+const adviceForLimit = 'If a collection frees too little, and its disk has free space, run "ipfs config Datastore.StorageMax SIZE" there'
+/** A new peer alone frees nothing: no copy leaves a member by itself. */
+const adviceForPins = [
+  'Or remove pins, or add a peer and run "flotilla peers balance", and then collect again',
+  'Pins that are on every peer, as by default, first need fewer copies: "flotilla pin edit --all --rmin N --rmax N"'
+]
 
 export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
   const { maxBytes, totalBytes, held } = report
@@ -44,7 +51,8 @@ export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
     ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }),
     what,
     ...adviceForGarbage(report),
-    adviceForSpace,
+    adviceForLimit,
+    ...adviceForPins,
     ...adviceForHeld(held),
     whereMovesStop({ freeBytes, maxBytes, totalBytes })
   )

@@ -5,7 +5,7 @@ import { readIfExists, writeAtomically } from '../../../src/runtime/files.ts'
 
 /** With a reason it must fit into the 500 characters that a report has for it. */
 export const damageAdvice =
-  'Check the disk, and replace the peer: remove it by "flotilla peers rm --force" on another member ("flotilla recover" if no majority is left), move its folder aside, and invite it again. ' +
+  'Check the disk, and replace the peer: remove it by "flotilla peers rm --force NAME" on another member ("flotilla recover" if no majority is left), move its folder aside, and invite it again. ' +
   'If no sound member is left, restore a backup into a new folder, or import what "flotilla state export --salvage" can still read'
 
 /** LevelDB gives the second status if a damaged index points beyond the end of its table. */

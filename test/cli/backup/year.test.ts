@@ -12,6 +12,7 @@ import { ContentCluster } from '../../support/content-cluster.ts'
 import { isLongRun } from '../../support/long-run.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { examplePin } from '../../support/pins.ts'
+import { advised } from '../../support/remedies.ts'
 
 const seed = Number(process.env.SEED ?? 1)
 const holder = peerIds[0] ?? assert.fail()
@@ -269,5 +270,11 @@ test('a replaced disk needs --new-target once, and a retired target can be forgo
   assert.equal(await nights.run('backup', 'create', `${nights.path}-2`), 0)
   assert.deepEqual((await nights.health()).codes, ['backups-stopped'])
   assert.equal(await nights.run('backup', 'expect', 'never', '--target', nights.path), 0)
+  assert.deepEqual((await nights.health()).codes, [])
+
+  nights.machine.clock.jump(3 * 86_400_000)
+  const { codes, text } = await nights.health()
+  assert.deepEqual(codes, ['backups-stopped'])
+  assert.equal(await nights.run(...advised(text, 'flotilla backup expect', { '<duration|never>': '8d' })), 0)
   assert.deepEqual((await nights.health()).codes, [])
 })

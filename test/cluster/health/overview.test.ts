@@ -158,9 +158,9 @@ test('what is wrong is said in sentences, the worst first', () => {
   assert.deepEqual(problems, [
     'There is no leader, so pins cannot be changed: 2 of 3 voters are reached, not reached: peer-c. An election is under way. Reads still work, but may be out of date.',
     'peer-c does not answer: peer-a has not heard from it for 1m5s. It catches up when it is back.',
-    'peer-b: pins wait, because Kubo does not answer at /ip4/127.0.0.1/tcp/5001: refused. Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json.',
+    'peer-b: pins wait, because Kubo does not answer at /ip4/127.0.0.1/tcp/5001: refused. Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json and restart the peer.',
     'peer-b: 2 pins failed and will be tried again: "flotilla status --filter error" says which and why, "flotilla pin recover <cid>" retries now.',
-    'peer-b: its Kubo is full (Datastore.StorageMax), so it takes no new pins: "flotilla ipfs gc" deletes the blocks that have no pin. If a collection frees too little, raise the limit if its disk has free space, add a peer, or remove pins.'
+    'peer-b: its Kubo is full (Datastore.StorageMax), so it takes no new pins: "flotilla ipfs gc" deletes the blocks that have no pin. If a collection frees too little, and its disk has free space, run "ipfs config Datastore.StorageMax SIZE" there. Or remove pins, or add a peer and run "flotilla peers balance", and then collect again. Pins that are on every peer, as by default, first need fewer copies: "flotilla pin edit --all --rmin N --rmax N".'
   ])
 })
 
@@ -213,7 +213,10 @@ test('an uncaught error is named with its peer', () => {
 })
 
 test('a peer with another state is named before everything else, and where most differ, this one is', () => {
-  assert.match(overviewOf({ differing: { [b]: 9 } }).problems[0] ?? '', /^peer-b has a different state from peer-a at index 9, .*: stop it/)
+  assert.match(
+    overviewOf({ differing: { [b]: 9 } }).problems[0] ?? '',
+    /^peer-b has a different state from peer-a at index 9, .*flotilla peers rm b/
+  )
   assert.match(
     overviewOf({ differing: { [b]: 9, [c]: 10 } }).problems[0] ?? '',
     /^peer-a has a different state from peer-b and peer-c .* its state is wrong/
@@ -240,7 +243,7 @@ test('members with one Kubo, and pins with too few members, are named', () => {
     [c]: report({ ipfsId: 'own' })
   }
   assert.deepEqual(overviewOf({ reports }).problems, [
-    'peer-a and peer-b have the same Kubo, so their copies count as one: give each a Kubo of its own (node_multiaddress in service.json); if a repository was copied, stop its Kubo and run "ipfs key rotate -o old".',
+    'peer-a and peer-b have the same Kubo, so their copies count as one: give each a Kubo of its own (node_multiaddress in service.json), and restart those peers; if a repository was copied, stop its Kubo, run "ipfs key rotate -o old", and start it again.',
     '2 pins have fewer holders than their minimum (x, ...): add a peer, or free up space in the Kubos.'
   ])
 })
@@ -260,7 +263,7 @@ test('a gateway with nothing behind it is named with the setting, unless its Kub
   const gatewayError = 'no gateway of Kubo answers at http://127.0.0.1:8080: connect ECONNREFUSED'
   assert.match(
     overviewOf({ reports: { [b]: report({ gatewayError }) } }).problems.join(),
-    /^peer-b: its gateway is down, because no gateway of Kubo answers at .*8080: .*\. Start it, or set api\.gateway\.node_multiaddress in service\.json to [^.]*Addresses\.Gateway" prints; [^.]*\.$/
+    /^peer-b: its gateway is down, because no gateway of Kubo answers at .*8080: .*\. Start it, or set api\.gateway\.node_multiaddress in service\.json to [^.]*Addresses\.Gateway" prints; [^.]*\. A new address needs a restart of the peer\.$/
   )
   assert.doesNotMatch(overviewOf({ reports: { [b]: report({ gatewayError, kuboError: 'Kubo is away' }) } }).problems.join(), /gateway/)
 })

@@ -11,6 +11,7 @@ import { withoutEtcd } from '../../../support/etcd.ts'
 import { type EtcdPeer, EtcdPeers } from '../../../support/etcd-peers.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { Relay } from '../../../support/relay.ts'
+import { advised } from '../../../support/remedies.ts'
 import { collect } from '../../../support/stream.ts'
 import { until } from '../../../support/until.ts'
 
@@ -211,7 +212,8 @@ test('while etcd is full, pins are removed but not made, all peers see it, and n
     },
     error => isFault(error, 'overloaded') && /etcd is full.*unpinning works/.test(error.message)
   )
-  assert.match(first.consensus.status().limitation ?? '', /etcdctl compact.*defrag.*alarm disarm/)
+  const advice = first.consensus.status().limitation ?? ''
+  assert.match(advice, /etcdctl compact.*defrag.*alarm disarm/)
   await until('one that changes nothing knows it, too', () => second.consensus.status().limitation)
   await assert.doesNotReject(second.consensus.probeEtcd({}), 'removals work, so changes do not count as stalled')
   const names = [...made.keys()]
@@ -229,9 +231,11 @@ test('while etcd is full, pins are removed but not made, all peers see it, and n
       .map((name, at) => propose([first, second][at % 2] as EtcdPeer, { type: 'unpin', cid: inline(name), basedOn: made.get(name) ?? 0 }))
   )
   assert.ok(gone.every(({ result }) => result.status === 'done'))
-  await peers.servers.ctl('compact', '--physical', String(first.consensus.status().applied))
-  await peers.servers.ctl('defrag')
-  await peers.servers.ctl('alarm', 'disarm')
+  const follow = (command: string, values = {}) => peers.servers.ctl(...advised(advice, `etcdctl ${command}`, values))
+  const [, REVISION] = /"revision":(\d+)/.exec(await follow('endpoint status')) ?? []
+  await follow('compact', { REVISION })
+  await follow('defrag')
+  await follow('alarm')
   // A peer whose lease ended in a full etcd asks for another one twice a second.
   for (const peer of [first, second]) await until('there is room', () => pin(peer, `room again for ${peer.id}`).catch(() => undefined))
   assert.equal(first.consensus.status().limitation, undefined)

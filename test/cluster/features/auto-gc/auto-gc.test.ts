@@ -12,6 +12,7 @@ import { blockOf } from '../../../support/dags.ts'
 import type { FakeKubo } from '../../../support/fake-kubo.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { peerIds } from '../../../support/peer-ids.ts'
+import { advised, untilEnded, untilProblem } from '../../../support/remedies.ts'
 import { openTestServer } from '../../../support/rest.ts'
 import { StoredPeers } from '../../../support/stored-peers.ts'
 import { answering, type TestClusterOptions, testCluster } from '../../../support/test-cluster.ts'
@@ -112,8 +113,10 @@ test('an operator sets a pause, which status shows, and lifts it', async () => {
   assert.match((await run('ipfs', 'gc', 'pause', '--reason', 'a\nb')).err, /must be one line/)
   assert.equal((await run('ipfs', 'gc', 'paus')).code, 2)
   await assertPaused(cluster, cluster.member(0).kubo, /an operator/)
-  assert.match((await run('ipfs', 'gc', 'resume')).out, /^Lifted the pause that began because an operator/)
+  const resume = advised(await untilProblem(cluster, 'auto-gc-blocked'), 'flotilla ipfs gc resume')
+  assert.match((await run(...resume)).out, /^Lifted the pause that began because an operator/)
   await untilCollected(cluster.member(0).kubo)
+  await untilEnded(cluster, 'auto-gc-blocked')
 })
 
 // Evidence for: Automatic garbage collection

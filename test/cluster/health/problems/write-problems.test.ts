@@ -4,6 +4,7 @@ import { describe, test } from 'node:test'
 import { keyText } from '../../../../cluster/state/store/keys.ts'
 import { inline } from '../../../support/cids.ts'
 import { peerIds } from '../../../support/peer-ids.ts'
+import { untilEnded } from '../../../support/remedies.ts'
 import { startCluster, type TestCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
@@ -54,6 +55,7 @@ describe('every peer names the members at fault', { concurrency: true }, () => {
       }
       hanging[Symbol.dispose]()
       for (const asked of running) await until('it is ready again', () => cluster.member(asked).peer.canTakePins())
+      for (const code of ['disk-hung', 'changes-stalled'] as const) await untilEnded(cluster, code)
     })
 
   test('when the followers store no entries, and report nothing themselves', async () => {
