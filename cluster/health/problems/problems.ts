@@ -135,8 +135,8 @@ function differingStates(peers: Peers, { self, differs }: Observed): DetectedPro
   }
   return diverged.map(({ id, name, index }) => {
     const what = `${name} has a different state from ${own} at index ${index}, although both have applied the same changes`
-    const doubt = others.length === 1 ? ['Two peers cannot tell which of them is wrong, so first compare their pins'] : []
-    return detected(code, ofPeer(id, 'act', { index }), what, ...doubt, ...adviceForDiverged(id, name))
+    const doubt = `Either may be wrong, so first check that a third peer names ${name} too, or compare the pins of both`
+    return detected(code, ofPeer(id, 'act', { index }), what, doubt, ...adviceForDiverged(id, name))
   })
 }
 

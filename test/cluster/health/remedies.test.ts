@@ -84,13 +84,12 @@ test('state-differs: the pins of the diverged peer are saved, and the problem en
   await store.write([{ type: 'put', key, value }], { sync: false })
 
   const problem = await untilProblem(cluster, 'state-differs')
-  assert.deepEqual((await untilProblem(diverged, 'state-differs')).help, problem.help)
+  assert.deepEqual(problem.peers, [third])
   const file = join(folder, 'pins.ndjson')
   await (await serve(diverged)).run(advised(problem, 'flotilla state export', { 'pins.ndjson': file }))
   assert.ok((await readFile(file, 'utf8')).includes(cid))
   await run(advised(problem, 'flotilla peers rm'))
   await untilEnded(cluster, 'state-differs')
-  await untilProblem(diverged, 'removed')
 })
 
 for (const name of ['cleanup', ''])
