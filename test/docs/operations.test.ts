@@ -105,7 +105,7 @@ async function follow(block: PageBlock, hosts: ReadonlyMap<string, TestHost>, sa
     .replaceAll('/var/lib/flotilla', '~/.flotilla')
     .replace('-C /var/lib flotilla', '-C ~ .flotilla')
     .replace('-C /var/lib', '-C ~')
-    .replace('/etc/flotilla.env', '~/flotilla.env')
+    .replaceAll('/etc/flotilla.env', '~/flotilla.env')
   const at = `${block.location}, on ${host.name}`
   if (block.isDaemon) {
     assert.equal(script, 'flotilla daemon', at)
