@@ -17,7 +17,7 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
     return detected(
       'kubo-full',
       ofPeer(id, 'act'),
-      `${name}: its Kubo is full (Datastore.StorageMax), so it takes no new pins`,
+      `${name}: its Kubo is full (Datastore.StorageMax), so it gets no new pins, except those that are on every peer`,
       ...adviceForGarbage(report),
       adviceForLimit,
       ...adviceForPins,

@@ -105,7 +105,7 @@ function viewOf(problem: Problem): ProblemView {
       if (member === undefined) break
       return {
         title: `${member.name} has ${formatBytes(figures.free_bytes ?? member.freeBytes ?? 0)} left${figures.max_bytes ? ` of ${formatBytes(figures.max_bytes)}` : ''}`,
-        text: `${code === 'kubo-full' ? 'It takes no new pins.' : 'When it is full, it takes no new pins.'} Its copies stay. ${advice}`,
+        text: `${code === 'kubo-full' ? 'It' : 'When it is full, it'} gets only pins that are on every peer. Its copies stay. ${advice}`,
         actions: [
           isAdmin && actionButton('Collect garbage', () => void collectGarbage(member)),
           isAdmin && actionButton('Drain…', () => changePeer(member, 'drained'))
