@@ -40,7 +40,8 @@ const stuckIndex: PeerCheck = ({ id, name, kuboError }, report) => {
   const meanwhile = 'Until then a gateway with pinned_only answers 503 for blocks that it cannot find, and a takedown may miss pins'
   if (error !== '') {
     const what = `${name}: its block index makes no progress: ${error.replace(/\.$/, '')}`
-    const advice = 'It needs free space in the data folder, and a Kubo that allows /api/v0/refs for the secret of this peer'
+    const advice =
+      'Free up space in the data folder, or allow /api/v0/refs for the secret of this peer (API.Authorizations) and restart that Kubo'
     return detected('block-index-stuck', ofPeer(id, 'act', { pins: waiting }), what, advice, meanwhile)
   }
   if (failed === 0) return []

@@ -8,7 +8,9 @@ import { lacksKeyOf, settingsAtFault } from './kubo-problems.ts'
 /** A link that has been down for less than this may just be reconnecting. */
 const missedMs = 10_000
 
-const adviceForKubos = 'one must reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise)'
+/** Kubo dials no address of a node to which it is connected, so the tunnel outlasts its cause. */
+const adviceForKubos =
+  'let one reach the swarm port of the other (4001 unless Addresses.Swarm says otherwise), and then restart one of these Kubos'
 const adviceForPeers = 'let one of them accept connections from the other (cluster.listen_multiaddress, port 9096 by default)'
 const adviceForNat =
   'If that port is published by a container or a router, set cluster.announce_multiaddress to the address outside, and restart that peer'

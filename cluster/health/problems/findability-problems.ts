@@ -79,6 +79,6 @@ function undialable({ id, name }: Peer, { undialable }: Findings): DetectedProbl
   const what = `${name}: nodes on the internet cannot dial its Kubo, so browsers cannot load content from it except through a gateway, and other nodes may fail to`
   const remedy = undialable.isBehindSecondNat
     ? 'Its router is behind another NAT, so forwarding a port there is not enough: get a public address, or use IPv6'
-    : 'Open or forward its swarm port for TCP and UDP (4001 unless Addresses.Swarm says otherwise)'
+    : 'Open or forward its swarm port for TCP and UDP (4001 unless Addresses.Swarm says otherwise), and restart Kubo, which may not test it again for an hour'
   return [detected('kubo-not-dialable', ofPeer(id, 'later'), what, remedy, 'See "ipfs swarm addrs autonat" for details', ifPrivate)]
 }

@@ -88,7 +88,7 @@ test('a closed swarm port is a problem after an hour, and ends with the first su
   const problems = await kubo.poll(1, 'firewalled', answers => asLarge(answers, 6))
   assert.match(
     problems.join('\n'),
-    /^kubo-not-dialable tern: nodes on the internet cannot dial its Kubo.* Open or forward its swarm port.*$/
+    /^kubo-not-dialable tern: nodes on the internet cannot dial its Kubo.* Open or forward its swarm port.*, and restart Kubo, which may not test it.*$/
   )
   assert.deepEqual(kubo.notes(), [])
   assert.deepEqual(await kubo.poll(1, 'public'), [])
@@ -120,6 +120,7 @@ test('a Kubo that has lost the DHT is a problem, also while it still calls itsel
   assert.deepEqual(await kubo.poll(6, 'disconnected'), [])
   await using stale = await watched()
   assert.match((await stale.poll(7, 'servers-killed')).join(), /^kubo-cannot-announce/)
+  assert.deepEqual(await stale.poll(1, 'providing-off'), [], 'it ends with Provide.Enabled off')
 })
 
 test('renewals that are hours late are a problem, unless Kubo is catching up', async () => {
@@ -163,6 +164,7 @@ test('a queue of new CIDs is a problem only if it takes more than an hour', asyn
   }
   await using long = await watched()
   assert.match((await long.poll(7, 'public', withQueue(900_000))).join(), /900000 new CIDs wait, of which it announces 45000 an hour/)
+  assert.deepEqual(await long.poll(1, 'public', withQueue(0)), [], 'it ends with the queue')
   await using short = await watched()
   assert.deepEqual(await short.poll(7, 'public', withQueue(40_000)), [])
 })

@@ -44,7 +44,7 @@ test('of many pairs the first few are named, and the others counted', () => {
 test('Kubos that are connected only through the peers are named', () => {
   assert.match(
     sentencesOf({ 'id-bob': { kubosThroughPeers: ['id-ann', 'gone'] } }).join(),
-    /^The Kubos of ann and bob are connected only through/
+    /^The Kubos of ann and bob are connected only through.*restart one of these Kubos/
   )
 })
 
