@@ -12,6 +12,7 @@ import { pinKey } from '../../../cluster/state/pin-rows.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
 import { answeredOnTerminal, runner } from '../../support/command.ts'
+import { Dags } from '../../support/dags.ts'
 import { kuboIds, peerIds } from '../../support/peer-ids.ts'
 import { advised, untilEnded, untilProblem } from '../../support/remedies.ts'
 import { openTestServer } from '../../support/rest.ts'
@@ -208,4 +209,21 @@ test('pins-not-imported ends with the import', async () => {
   await writeFile(file, `${cid}\n`)
   await run(advised(await untilProblem(cluster, 'pins-not-imported'), 'flotilla state import', { 'pins.json': file }))
   await untilEnded(cluster, 'pins-not-imported')
+})
+
+test('takedown-pending: the list of rules says what the peer waits for', async () => {
+  let offsetMs = 0
+  const { cluster, url } = await open({ wallMs: () => Date.now() + offsetMs })
+  const { faults } = cluster.member(0).kubo
+  await cluster.pin(new Dags().node([]))
+  await cluster.settled()
+  faults.set('refs', { type: 'error', status: 403, message: 'Access Denied', isText: true })
+  await cluster.deny(cid, { reason: 'complaint' })
+  await untilProblem(cluster, 'block-index-stuck')
+  const detail = async () => (await Array.fromAsync(cluster.denyRules()))[0]?.peers[0]?.detail
+  await until('the takedown waits for the index', async () => (await detail())?.includes('Access Denied'))
+  offsetMs = 11 * 60_000
+  const problem = await untilProblem(cluster, 'takedown-pending')
+  const { err } = await runner(url)(...advised(problem, 'flotilla deny ls'))
+  assert.match(err, /peer-0 +pending: it is indexing its pins.*Access Denied/)
 })
