@@ -79,7 +79,9 @@ export const initCommand = command({
         'CLUSTER_SECRET is empty, so anybody who reaches this peer can join the cluster: unset it and run "flotilla init --force" to get a secret'
       )
     if (invitation !== undefined) {
-      printLine('an invitation has no settings: copy the replication factors and logins of the other peers into this configuration')
+      printLine(
+        'this peer inherits what "flotilla config" has set: copy passwords, and what else you have changed in service.json, yourself'
+      )
       return printLine(`"flotilla daemon" joins cluster ${invitation.clusterId}`)
     }
     if (!hasSecret) {
