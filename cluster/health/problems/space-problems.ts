@@ -38,7 +38,7 @@ const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, s
 const adviceForLimit = 'If a collection frees too little, and its disk has free space, run "ipfs config Datastore.StorageMax SIZE" there'
 /** A new peer alone frees nothing: no copy leaves a member by itself. */
 const adviceForPins = [
-  'Or remove pins, or add a peer and run "flotilla peers balance", and then collect again',
+  'Or remove pins, or move copies to members with room, or to a new one, by "flotilla peers balance", and then collect again',
   'Pins that are on every peer, as by default, first need fewer copies: "flotilla pin edit --all --rmin N --rmax N"'
 ]
 
