@@ -52,21 +52,23 @@ test('many pins on every peer do not make the few that move look small', () => {
   assert.deepEqual(roomForReplacement(three(60), groups), { missingBytes: 0 })
 })
 
-test('disks of the size that the tutorial asks for can replace a machine, and are not nearly full', async () => {
+test('disks of the size that the tutorial asks for can replace a machine, and are not nearly full afterwards', async () => {
   const tutorial = await readFile(new URL('../../../../docs/production.md', import.meta.url), 'utf8')
-  assert.match(tutorial, /total content × copies ÷ \(machines − 1\), but at most the total content; plus a quarter/)
+  assert.match(tutorial, /total content × copies ÷ \(machines − 1\), but at most the total content; plus a half/)
   assert.match(tutorial, /Kubo may fill nine tenths/)
   const contentGb = 1_000
   const setsOf = (size: number, below: number): number[][] =>
     size === 0 ? [[]] : Array.from({ length: below }, (_, last) => setsOf(size - 1, last).map(set => [...set, last])).flat()
   for (const copies of [2, 3])
     for (const machines of [copies, copies + 1, 5, 12]) {
-      const limitGb = 0.9 * 1.25 * Math.min(contentGb, (contentGb * copies) / (machines - 1))
+      const limitGb = 0.9 * 1.5 * Math.min(contentGb, (contentGb * copies) / (machines - 1))
       const usedGb = (contentGb * copies) / machines
       const members = Array.from({ length: machines }, (_, number) => sizedMember(number, limitGb, { usedGb, maxBytes: limitGb * gb }))
       const groups = setsOf(copies, machines).map(set => on(1_000, ...set))
       assert.deepEqual(roomForReplacement(members, groups), machines === copies ? {} : { missingBytes: 0 }, `${copies} of ${machines}`)
-      assert.ok(!members.some(member => hasReached('nearly full', member)))
+      // A survivor may get a tenth more than its share of the copies.
+      const afterLossGb = 1.1 * Math.min(contentGb, (contentGb * copies) / (machines - 1))
+      assert.ok(!hasReached('nearly full', sizedMember(0, limitGb, { usedGb: afterLossGb, maxBytes: limitGb * gb })))
     }
 })
 
