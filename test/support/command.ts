@@ -1,5 +1,5 @@
 /** Runs the command line in a child process, and collects its output and exit code. */
-import { execFile } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type Outcome, runInSharedProcess } from './command-process.ts'
@@ -62,3 +62,6 @@ export async function answeredOnTerminal(url: string, line: string, answer: stri
   })
   return (await running).stdout.replaceAll('\r\n', '\n').replace(/[^\n]*\r.\[K/g, '')
 }
+
+/** The reason to skip a test that needs a terminal; `false` if there is one. The `script` of macOS takes other options. */
+export const withoutTerminal = spawnSync('script', ['--version']).status !== 0 && 'the program "script" of util-linux is not installed'

@@ -16,7 +16,7 @@ for (const [signal, way] of [
     const words = [
       `import { spawn } from 'node:child_process'`,
       `import { killOnExit } from ${JSON.stringify(join(import.meta.dirname, 'kill-on-exit.ts'))}`,
-      `console.log(killOnExit(spawn('sleep', ['60'])).pid)`
+      `console.log(killOnExit(spawn(process.execPath, ['--eval', 'setTimeout(() => {}, 60_000)'])).pid)`
     ]
     const parent = spawn(process.execPath, ['--input-type=module', '--eval', words.join('\n')], { stdio: ['ignore', 'pipe', 'inherit'] })
     const [said] = await once(parent.stdout, 'data')

@@ -11,7 +11,7 @@ import type { Peer } from '../../../cluster/peer.ts'
 import { pinKey } from '../../../cluster/state/pin-rows.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
-import { answeredOnTerminal, runner } from '../../support/command.ts'
+import { answeredOnTerminal, runner, withoutTerminal } from '../../support/command.ts'
 import { Dags } from '../../support/dags.ts'
 import { kuboIds, peerIds } from '../../support/peer-ids.ts'
 import { advised, untilEnded, untilProblem } from '../../support/remedies.ts'
@@ -105,7 +105,7 @@ for (const name of ['cleanup', ''])
     assert.equal((await cluster.pinset()).size, cids.length)
   })
 
-test('holders-unreachable: the pins are listed, and a collection asks first', async () => {
+test('holders-unreachable: the pins are listed, and a collection asks first', { skip: withoutTerminal }, async () => {
   const { cluster, run, url } = await open({ peers: 2, prepare: kubo => kubo.faults.set('repo/gc', answering()) })
   await cluster.pin(cid, { replicationMin: 1, replicationMax: 1, userAllocations: [second] })
   await cluster.settled()
