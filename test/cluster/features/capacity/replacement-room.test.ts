@@ -61,13 +61,15 @@ test('disks of the size that the tutorial asks for can replace a machine, and ar
     size === 0 ? [[]] : Array.from({ length: below }, (_, last) => setsOf(size - 1, last).map(set => [...set, last])).flat()
   for (const copies of [2, 3])
     for (const machines of [copies, copies + 1, 5, 12]) {
-      const limitGb = 0.9 * 1.5 * Math.min(contentGb, (contentGb * copies) / (machines - 1))
+      const survivorShareGb = Math.min(contentGb, (contentGb * copies) / (machines - 1))
+      const limitGb = 0.9 * 1.5 * survivorShareGb
       const usedGb = (contentGb * copies) / machines
       const members = Array.from({ length: machines }, (_, number) => sizedMember(number, limitGb, { usedGb, maxBytes: limitGb * gb }))
       const groups = setsOf(copies, machines).map(set => on(1_000, ...set))
       assert.deepEqual(roomForReplacement(members, groups), machines === copies ? {} : { missingBytes: 0 }, `${copies} of ${machines}`)
+      assert.ok(!members.some(member => hasReached('nearly full', member)))
       // A survivor may get a tenth more than its share of the copies.
-      const afterLossGb = 1.1 * Math.min(contentGb, (contentGb * copies) / (machines - 1))
+      const afterLossGb = 1.1 * survivorShareGb
       assert.ok(!hasReached('nearly full', sizedMember(0, limitGb, { usedGb: afterLossGb, maxBytes: limitGb * gb })))
     }
 })
