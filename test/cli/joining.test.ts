@@ -15,6 +15,7 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]
   await a.run('flotilla init')
   await a.start()
+  await a.run('flotilla config set unpin_delay=7d')
   const [{ out }, { out: other }] = [await a.run('flotilla peers add'), await a.run('flotilla peers add')]
   assert.match(out, /^flotilla-invitation-2:\S+\n$/)
   const secret = Buffer.from(parseInvitation(out).secret?.reveal() ?? []).toString('hex')
@@ -23,6 +24,7 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
   const byFile = await c.run('flotilla init --join invitation')
   for (const { code, out, err } of [byStdin, byFile]) {
     assert.equal(code, 0, err)
+    assert.match(out, /inherits what "flotilla config" has set/)
     assert.match(out, /"flotilla daemon" joins cluster [0-9a-f]{32}\n$/)
     assert.ok(!(out + err).includes(secret))
   }
@@ -34,6 +36,7 @@ test('an invitation of one line is enough to join, and its secret is shown nowhe
   await using client = a.client()
   await settled([a, b, c], { ignoresKubos: true })
   assert.equal(await secretOf(b), secret)
+  assert.match((await b.run('flotilla config ls')).out, /unpin_delay +168h/)
   for (const host of [a, b, c]) {
     assert.ok(!host.log.includes(secret) && !host.log.includes(out.trim()))
     assert.doesNotMatch(await readFile(`/proc/${host.pid}/cmdline`, 'utf8'), /invitation/)
