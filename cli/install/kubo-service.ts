@@ -78,7 +78,9 @@ async function storageStep(machine: Machine, folder: string): Promise<Step> {
   const { bavail, bsize } = await statfs(existsSync(folder) ? folder : dirname(folder))
   const freeBytes = bavail * bsize
   if (freeBytes < freeBytesMin)
-    throw cannotStart(`the disk of ${folder} has only ${sizeOrDash(freeBytes)} free: choose another with --content`)
+    throw cannotStart(
+      `the disk of ${folder} has only ${sizeOrDash(freeBytes)} free, and Kubo needs ${sizeOrDash(freeBytesMin)}: choose another with --content`
+    )
   const megabytes = Math.floor((freeBytes * storageShare) / 1e6)
   const dropIn = [
     '# "flotilla install" has written this file once, and does not change it.',

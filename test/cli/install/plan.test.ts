@@ -20,12 +20,13 @@ import { ownVersion } from '../../../cli/own-version.ts'
 import { Secret } from '../../../src/secret.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { TestKubo } from '../../support/kubo.ts'
+import { smallDisk } from '../../support/small-disk.ts'
 
 const secret = new Secret(new Uint8Array(32).fill(7))
 const invitation = { clusterId: 'c1', addresses: [parseMultiaddr('/ip4/192.0.2.1/tcp/9096')], secret, token: null }
 
 class TestMachine {
-  readonly root = realpathSync(mkdtempSync(join(tmpdir(), 'flotilla-install-')))
+  readonly root: string
   readonly users = new Set<string>()
   readonly enabled = new Set<string>()
   /** In microseconds of the monotonic clock. */
@@ -33,8 +34,9 @@ class TestMachine {
   readonly usedPorts = new Set<number>()
   version = ownVersion()
 
-  constructor() {
-    after(() => rmSync(this.root, { recursive: true }))
+  constructor(parent = tmpdir()) {
+    this.root = realpathSync(mkdtempSync(join(parent, 'flotilla-install-')))
+    after(() => rmSync(this.root, { recursive: true, force: true }))
     for (const path of ['/usr/bin/node', '/usr/bin/flotilla', '/usr/bin/ipfs', '/var/lib/other', '/mnt/other']) this.write(path)
   }
 
@@ -170,3 +172,9 @@ for (const [message, arrange] of obstacles)
     arrange(machine)
     await assert.rejects(machine.plan(), message)
   })
+
+test('a disk that is too small is refused, with the space that is needed', async context => {
+  const disk = await smallDisk(context, { mebibytes: 10 })
+  if (disk === undefined) return
+  await assert.rejects(new TestMachine(disk).plan(), /has only 10\.\d MB free, and Kubo needs 1\.0 GB/)
+})
