@@ -1,5 +1,6 @@
 /** `flotilla install`: makes this machine a production member, with systemd services for the peer and its Kubo. */
 import { isIP } from 'node:net'
+import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ClusterError, cannotStart, invalid, messageOf, tryParse } from '../../src/errors.ts'
 import { kuboAddress, kuboHostAndPort } from '../../src/text/address.ts'
@@ -10,7 +11,7 @@ import { environment } from '../config/environment.ts'
 import { withValuesOfFiles } from '../config/file.ts'
 import { joinOption, profileOption } from '../config/new-config.ts'
 import { readInvitation } from '../folder/invitation-file.ts'
-import { noteWrapped, printJson, printLines } from '../output.ts'
+import { noteWrapped, printJson, printLines, shellWord } from '../output.ts'
 import { isReady, type ProbedServer, probe } from '../probe.ts'
 import { type Machine, type Step, thisMachine } from './machine.ts'
 import { type InstallOptions, type Plan, planInstallation } from './plan.ts'
@@ -89,12 +90,14 @@ async function reasonForWaiting(server: ProbedServer): Promise<string> {
   return message ?? problems?.[0] ?? 'the peer is starting'
 }
 
-function nextSteps({ kubo }: InstallOptions): readonly string[] {
+export function nextSteps({ kubo, content, profile }: InstallOptions): readonly string[] {
+  // An invitation carries neither option, so without them the next machine would keep its content on the system disk.
+  const sameOptions = [...(content ? ['--content', shellWord(resolve(content))] : []), ...(profile ? ['--profile', profile] : [])]
   // With `-i`, the commands find the token that the tutorial names in the profile of root.
   return [
     'To see the cluster:   sudo -i flotilla status',
     'To add a machine:     sudo -i flotilla peers add',
-    '  and there:          sudo flotilla install --join -',
+    ['  and there:          sudo flotilla install --join -', ...sameOptions].join(' '),
     ...(kubo ? ['To replicate the pins that Kubo already has:', `  sudo -i flotilla state import --keep-existing --from ${kubo}`] : []),
     'With three machines, add a login, a backup and alerts: see docs/production.md.'
   ]

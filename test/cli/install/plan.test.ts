@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
+import { nextSteps } from '../../../cli/install/install.ts'
 import { type InstallOptions, planInstallation } from '../../../cli/install/plan.ts'
 import { ownVersion } from '../../../cli/own-version.ts'
 import { Secret } from '../../../src/secret.ts'
@@ -172,6 +173,16 @@ for (const [message, arrange] of obstacles)
     arrange(machine)
     await assert.rejects(machine.plan(), message)
   })
+
+test('the command for the next machine repeats the content folder and the profile', () => {
+  const commandFor = (options: Partial<InstallOptions>) =>
+    /sudo flotilla install.*/.exec(nextSteps({ variables: {}, ...options }).join('\n'))?.[0]
+  assert.equal(commandFor({}), 'sudo flotilla install --join -')
+  assert.equal(
+    commandFor({ content: '/mnt/disk/ipfs/', profile: 'wan' }),
+    "sudo flotilla install --join - --content '/mnt/disk/ipfs' --profile wan"
+  )
+})
 
 test('a disk that is too small is refused, with the space that is needed', async context => {
   const disk = await smallDisk(context, { mebibytes: 10 })
