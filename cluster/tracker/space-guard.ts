@@ -246,7 +246,7 @@ export class SpaceGuard {
   }
 
   /** Offers the pin to other peers. If none takes it, it fails on a full disk, and goes on beyond `StorageMax`. */
-  async #refuse({ attempt, isDiskFull }: Misfit, { diskBytes }: KuboSpace): Promise<void> {
+  async #refuse({ attempt, isDiskFull }: Misfit, { diskBytes, reserveBytes }: KuboSpace): Promise<void> {
     if (!attempt.isCurrent()) return
     const { cid, size } = attempt.operation()
     const [bytes, promised] = [this.#bytesOf(attempt), this.#heldBefore(attempt)]
@@ -254,7 +254,7 @@ export class SpaceGuard {
     const isTaken = await this.#parts.onNoSpace(cid, size ?? 0).catch(() => false)
     if (isTaken || !isDiskFull) return
     const others = promised > 0 ? `, earlier pins need ${formatSize(promised)}` : ''
-    const need = bytes ? `${others}, and this pin needs ${formatSize(bytes)} more` : ''
+    const need = bytes ? `, ${formatSize(reserveBytes)} must stay free${others}, and this pin needs ${formatSize(bytes)} more` : ''
     attempt.abort(
       new CopyError('disk_full', `the disk of its Kubo has ${formatSize(diskBytes ?? 0)} left${need}: make room there, or add a peer`)
     )
