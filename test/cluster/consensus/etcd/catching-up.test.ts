@@ -119,6 +119,8 @@ test('pins that a restored backup of etcd lacks are put back by the peers, also 
     record: null
   } as const
   await propose(first, { type: 'unpin', cid, basedOn: await pin(first, 'removed after the backup'), removal })
+  // A peer that has seen the pin but not its removal would put that pin back too.
+  await peers.get(2).consensus.readBarrier()
   await peers.get(2).kill()
   await peers.servers.kill(0)
   await peers.servers.restore(0, backup)
