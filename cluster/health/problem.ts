@@ -48,6 +48,11 @@ export function ofPeer(id: PeerId, urgency: Urgency, figures: DetectedProblem['f
   return { about: id, peers: [id], urgency, figures }
 }
 
+/** A quoted command for the Kubo of a member. Without the address, `ipfs` does not find a Kubo that runs as another user. */
+export function ipfsCommand({ kuboSetup }: Report, words: string): string {
+  return kuboSetup?.api === undefined ? `"ipfs ${words}"` : `"ipfs --api ${kuboSetup.api} ${words}"`
+}
+
 /** Whether a problem is announced at once, because it does not pass by itself and waiting makes it worse. */
 export function isImmediate(code: string | undefined): boolean {
   return code === 'mass-removal'

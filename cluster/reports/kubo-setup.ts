@@ -23,6 +23,8 @@ const defaultHighWater = 96
 const retryMs = 2_000
 /** Address filters that are named in a report. */
 const namedMax = 3
+/** An address that `ipfs --api` takes without quotes. A URL is not reported, because it can have a login. */
+const plainMultiaddr = /^\/[\w./:-]+$/
 
 export class KuboSetup {
   readonly worker: Worker
@@ -56,8 +58,10 @@ export class KuboSetup {
     const version = await kubo.version({ signal })
     const filters = await kubo.swarm.addressFilters({ signal })
     const config = await kubo.config({ signal })
+    const { api } = this.#settings
     return {
       version,
+      ...(plainMultiaddr.test(api) && { api }),
       ...(filters.length > 0 && { addressFilters: { count: filters.length, named: filters.slice(0, namedMax) } }),
       ...(config && findingsIn(config, this.#settings))
     }

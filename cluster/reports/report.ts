@@ -74,6 +74,8 @@ const shape = z.object({
     .object({
       /** `null` if Kubo does not report it. */
       version: z.string().nullable(),
+      /** The multiaddress at which its peer calls it, for the commands in advice. */
+      api: z.string().optional(),
       /** Entries of `Swarm.AddrFilters`: their number, and the first few. */
       addressFilters: z.object({ count: z.number(), named: z.array(z.string()) }).optional(),
       /** Settings that keep it from sending blocks. */

@@ -10,7 +10,7 @@ import { start } from '../support/command.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
-import { kuboProgram, type TestKubo } from '../support/kubo.ts'
+import { kuboProgram } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { kuboIds } from '../support/peer-ids.ts'
 import { advised, advisedVariables, untilEnded, untilProblem } from '../support/remedies.ts'
@@ -24,11 +24,12 @@ async function flotilla(world: KuboWorld, words: readonly string[]): Promise<voi
   assert.equal(code, 0, `${words.join(' ')}: ${out}${err}`)
 }
 
-async function ipfs(kubo: TestKubo, words: readonly string[]): Promise<void> {
-  await promisify(execFile)(await kuboProgram(), words, { env: { IPFS_PATH: kubo.folder } })
+/** Runs `ipfs` without a repository, as root does on a machine whose Kubo is a service. */
+async function ipfs(world: KuboWorld, words: readonly string[]): Promise<void> {
+  await promisify(execFile)(await kuboProgram(), words, { env: { IPFS_PATH: join(world.source.folder, 'absent') } })
 }
 
-test('kubo-full, with pins on every peer, ends with a higher limit, and with a new peer, fewer copies, a balance and a collection', {
+test('kubo-full, with pins on every peer, ends with a higher limit, and with a number of copies, a new peer, a balance and a collection', {
   timeout
 }, async () => {
   await using world = await KuboWorld.open({ peers: 2, variables: { CLUSTER_DISK_METRICTTL: '1s' } })
@@ -36,21 +37,27 @@ test('kubo-full, with pins on every peer, ends with a higher limit, and with a n
   const cids = await world.content(12, { bytes: 400_000 })
   for (const cid of cids) await client.pin(cid)
   await settled(world.daemons)
-  const limit = (size: string) => Promise.all([0, 1].map(at => ipfs(world.kubo(at), ['config', 'Datastore.StorageMax', size])))
+  const limit = (size: string) =>
+    Promise.all(world.kubos.map(({ address }) => ipfs(world, ['--api', address, 'config', 'Datastore.StorageMax', size])))
   await limit('4800kB')
-  const problem = await untilProblem(client, 'kubo-full')
-  for (const kubo of world.kubos) await ipfs(kubo, advised(problem, 'ipfs config', { SIZE: '5200kB' }))
+  const [first, second] = [await world.idOf(0), await world.idOf(1)]
+  const problem = await untilProblem(client, 'kubo-full', first)
+  for (const one of [problem, await untilProblem(client, 'kubo-full', second)]) await ipfs(world, advised(one, 'ipfs', { SIZE: '5200kB' }))
   await untilEnded(client, 'kubo-full')
-  assert.deepEqual((await untilProblem(client, 'kubo-nearly-full')).help.slice(0, problem.help.length), problem.help)
+  assert.deepEqual((await untilProblem(client, 'kubo-nearly-full', first)).help.slice(0, problem.help.length), problem.help)
   await limit('4800kB')
   await untilProblem(client, 'kubo-full')
 
+  // This comes first, as advised. Otherwise the new peer gets every pin, and hashes decide which old peer keeps the second copy.
+  await flotilla(world, advised(problem, 'flotilla pin edit', { N: '2' }))
   await world.startKubo(2)
   await world.start(2)
   await settled(world.daemons)
-  await flotilla(world, advised(problem, 'flotilla pin edit', { N: '2' }))
-  await settled(world.daemons)
   await flotilla(world, [...advised(problem, 'flotilla peers balance'), '--yes', '--wait'])
+  assert.deepEqual(
+    (await client.balance())?.peers.map(({ losses }) => losses),
+    [6, 6, 0]
+  )
   for (const cid of cids) await until('the old copy is unpinned', async () => (await world.holders(cid)).length === 2)
   await settled(world.daemons)
   await flotilla(world, advised(problem, 'flotilla ipfs gc'))

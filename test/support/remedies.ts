@@ -1,15 +1,16 @@
 /** Follows the advice of `flotilla health`. Commands are taken from the message, so that wrong advice fails the test. */
 import assert from 'node:assert/strict'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
-import type { Problem, ProblemCode } from '../../src/types.ts'
+import type { PeerId, Problem, ProblemCode } from '../../src/types.ts'
 import { until } from './until.ts'
 
 type Asked = Pick<ClusterApi, 'overview'>
 
 const timeoutMs = 90_000
 
-export function untilProblem(peer: Asked, code: ProblemCode): Promise<Problem> {
-  return until(`${code} begins`, () => problemOf(peer, code), timeoutMs)
+/** @param about the member that the problem must concern */
+export function untilProblem(peer: Asked, code: ProblemCode, about?: PeerId): Promise<Problem> {
+  return until(`${code} begins`, () => problemOf(peer, code, about), timeoutMs)
 }
 
 export async function untilEnded(peer: Asked, code: ProblemCode): Promise<void> {
@@ -33,6 +34,7 @@ export function advisedVariables({ help }: Problem): Record<string, string> {
   return Object.fromEntries(help.flatMap(({ text }) => [...text.matchAll(/(CLUSTER_\w+)=(\w+)/g)].map(([, name, value]) => [name, value])))
 }
 
-async function problemOf(peer: Asked, code: ProblemCode): Promise<Problem | undefined> {
-  return (await peer.overview()).problemDetails?.find(problem => problem.code === code)
+async function problemOf(peer: Asked, code: ProblemCode, about?: PeerId): Promise<Problem | undefined> {
+  const { problemDetails } = await peer.overview()
+  return problemDetails?.find(problem => problem.code === code && (about === undefined || problem.peers.includes(about)))
 }

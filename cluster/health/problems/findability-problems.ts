@@ -3,7 +3,7 @@
 import { namedPeersMax } from '../../../src/text/name-lists.ts'
 import type { PeerHealth } from '../../../src/types.ts'
 import type { Report } from '../../reports/report.ts'
-import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from '../problem.ts'
+import { type DetectedProblem, detected, ipfsCommand, ofPeer, type PeerCheck, type ReportOf } from '../problem.ts'
 
 type Findings = NonNullable<Report['findability']>
 type Peer = Pick<PeerHealth, 'id' | 'name' | 'kuboError'>
@@ -13,9 +13,10 @@ const ifPrivate = 'If its content is not meant to be found, set Provide.Enabled 
 const fewerCids =
   'with Kubo 0.42 or later set Provide.Strategy to "pinned+entities" or "roots", which announce fewer CIDs (the first with Import.FastProvideDAG, or new files wait a day)'
 
-export const unfindableKubo: PeerCheck = (peer, { findability }) => {
+export const unfindableKubo: PeerCheck = (peer, report) => {
+  const { findability } = report
   if (findability === undefined || peer.kuboError !== '') return []
-  return [...cutOff(peer, findability), ...lateAnnouncements(peer, findability), ...undialable(peer, findability)]
+  return [...cutOff(peer, findability, report), ...lateAnnouncements(peer, findability, report), ...undialable(peer, findability, report)]
 }
 
 /** Nothing shows that the operator wants readers here: many private clusters are behind a NAT, or have no way out. So these are only notes. */
@@ -39,14 +40,14 @@ export function findabilityNotes(answering: readonly Peer[], reportOf: ReportOf)
   ].filter(Boolean)
 }
 
-function cutOff({ id, name }: Peer, { isCutOff }: Findings): DetectedProblem[] {
+function cutOff({ id, name }: Peer, { isCutOff }: Findings, report: Report): DetectedProblem[] {
   if (!isCutOff) return []
   const what = `${name}: its Kubo has not reached the DHT for over an hour, so readers outside the cluster do not find its new content, and within two days none of it`
-  const advice = ['check its outgoing connections ("ipfs swarm peers") and its Bootstrap list', ifPrivate]
+  const advice = [`check its outgoing connections (${ipfsCommand(report, 'swarm peers')}) and its Bootstrap list`, ifPrivate]
   return [detected('kubo-cannot-announce', ofPeer(id, 'later'), what, ...advice)]
 }
 
-function lateAnnouncements({ id, name }: Peer, { queue, renewalDelayMs, legacyRunMs }: Findings): DetectedProblem[] {
+function lateAnnouncements({ id, name }: Peer, { queue, renewalDelayMs, legacyRunMs }: Findings, report: Report): DetectedProblem[] {
   const code = 'kubo-announces-late'
   if (legacyRunMs !== undefined) {
     const hours = Math.floor(legacyRunMs / hourMs)
@@ -68,17 +69,18 @@ function lateAnnouncements({ id, name }: Peer, { queue, renewalDelayMs, legacyRu
   const what = `${name}: its Kubo is behind with announcing its content: ${causes.filter(Boolean).join('; ')}`
   const advice = [
     `Raise Provide.DHT.MaxWorkers, or ${fewerCids}, and restart that Kubo`,
-    'See "ipfs provide stat --all" for details',
+    `See ${ipfsCommand(report, 'provide stat --all')} for details`,
     ifPrivate
   ]
   return [detected(code, ofPeer(id, 'later', figures), what, ...advice)]
 }
 
-function undialable({ id, name }: Peer, { undialable }: Findings): DetectedProblem[] {
+function undialable({ id, name }: Peer, { undialable }: Findings, report: Report): DetectedProblem[] {
   if (!undialable?.hasGateway) return []
   const what = `${name}: nodes on the internet cannot dial its Kubo, so browsers cannot load content from it except through a gateway, and other nodes may fail to`
   const remedy = undialable.isBehindSecondNat
     ? 'Its router is behind another NAT, so forwarding a port there is not enough: get a public address, or use IPv6'
     : 'Open or forward its swarm port for TCP and UDP (4001 unless Addresses.Swarm says otherwise), and restart Kubo, which may not test it again for an hour'
-  return [detected('kubo-not-dialable', ofPeer(id, 'later'), what, remedy, 'See "ipfs swarm addrs autonat" for details', ifPrivate)]
+  const details = `See ${ipfsCommand(report, 'swarm addrs autonat')} for details`
+  return [detected('kubo-not-dialable', ofPeer(id, 'later'), what, remedy, details, ifPrivate)]
 }

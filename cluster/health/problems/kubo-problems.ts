@@ -7,7 +7,7 @@ import type { PeerHealth, PeerId } from '../../../src/types.ts'
 import { type CopyErrorCode, receivedCode } from '../../kubo/copy-errors.ts'
 import { reasons, type Unavailability } from '../../reports/availability.ts'
 import { kuboStateOf, type Report } from '../../reports/report.ts'
-import { type DetectedProblem, detected, ofPeer, type PeerCheck, type ReportOf } from '../problem.ts'
+import { type DetectedProblem, detected, ipfsCommand, ofPeer, type PeerCheck, type ReportOf } from '../problem.ts'
 
 type Peers = readonly Pick<PeerHealth, 'id' | 'name' | 'kuboError'>[]
 
@@ -50,7 +50,7 @@ export const blockedKubo: PeerCheck = ({ id, name }, report) => {
     ofPeer(id, 'mending'),
     `${name} ${reasons.kuboBlocked.text}, so it makes no new copies`,
     'It catches up afterwards',
-    'If this lasts, "ipfs diag cmds" on that Kubo shows the commands that hold up the collection'
+    `If this lasts, ${ipfsCommand(report, 'diag cmds')} on that Kubo shows the commands that hold up the collection`
   )
 }
 

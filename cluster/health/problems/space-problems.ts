@@ -6,7 +6,7 @@ import type { PeerHealth } from '../../../src/types.ts'
 import { freeBytesAt, type ReportedSpace, roomUntil } from '../../reports/member-space.ts'
 import type { Report } from '../../reports/report.ts'
 import { reportSection } from '../../reports/report-section.ts'
-import { type DetectedProblem, detected, ofPeer, type PeerCheck } from '../problem.ts'
+import { type DetectedProblem, detected, ipfsCommand, ofPeer, type PeerCheck } from '../problem.ts'
 
 /** Whether `flotilla.auto_gc` is off for the member. Absent if its version lacks that setting. */
 export const autoGcOffSection = reportSection('isAutoGcOff', z.boolean())
@@ -19,7 +19,7 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
       ofPeer(id, 'act'),
       `${name}: its Kubo is full (Datastore.StorageMax), so it gets no new pins, except those that are on every peer`,
       ...adviceForGarbage(report),
-      adviceForLimit,
+      adviceForLimit(report),
       ...adviceForPins,
       ...adviceForHeld(held)
     )
@@ -35,7 +35,6 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
 }
 
 const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false, and restart the peer'
-const adviceForLimit = 'If a collection frees too little, and its disk has free space, run "ipfs config Datastore.StorageMax SIZE" there'
 /** A new peer alone frees nothing: no copy leaves a member by itself. */
 const adviceForPins = [
   'Or remove pins, or move copies to members with room, or to a new one, by "flotilla peers balance", and then collect again',
@@ -51,7 +50,7 @@ export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
     ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }),
     what,
     ...adviceForGarbage(report),
-    adviceForLimit,
+    adviceForLimit(report),
     ...adviceForPins,
     ...adviceForHeld(held),
     whereMovesStop({ freeBytes, maxBytes, totalBytes })
@@ -62,6 +61,10 @@ export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
 function adviceForGarbage(report: Report): readonly string[] {
   const setting = 'With flotilla.auto_gc in its service.json, the peer does that by itself'
   return ['"flotilla ipfs gc" deletes the blocks that have no pin', ...(autoGcOffSection.of(report) ? [setting] : [])]
+}
+
+function adviceForLimit(report: Report): string {
+  return `If a collection frees too little, and its disk has free space, run ${ipfsCommand(report, 'config Datastore.StorageMax SIZE')} there`
 }
 
 /** A Kubo that runs out of space can drop the content that it holds for the trash. */

@@ -82,7 +82,7 @@ test('nothing is fetched to a full disk, and what is there already is pinned', a
   world.want(cid)
   assert.match(
     (await world.untilStatus(cid, 'pin_error')).error,
-    /^the disk of its Kubo has [12]\.\d MB left, [\d.]+ \w+ must stay free, and this pin needs \d\.\d MB more: make room/
+    /^the disk of its Kubo has [12]\.\d MB left, 1\.0 kB must stay free, and this pin needs \d\.\d MB more: make room/
   )
   diskBytes = 500
   const [missing, present] = [inline('missing'), inline('present')]
