@@ -10,6 +10,9 @@ import { converted, field, object } from './json/fields.ts'
 import { count, flag, list, nullable, text, time } from './json/values.ts'
 import * as param from './params.ts'
 
+/** Disks whose shares in use differ by no more than this are even. */
+export const evenShare = 0.05
+
 export interface BalanceOptions {
   /** Also moves pins of which it is not known whether they were placed by hand: those of earlier releases, and imported ones. */
   readonly includesOlder?: boolean | undefined

@@ -19,9 +19,10 @@ import { until } from '../support/until.ts'
 
 const timeout = 300_000
 
-async function flotilla(world: KuboWorld, words: readonly string[]): Promise<void> {
+async function flotilla(world: KuboWorld, words: readonly string[]): Promise<string> {
   const { code, out, err } = await start(words, { FLOTILLA_HOST: world.peer(0).rest, XDG_CACHE_HOME: join(world.source.folder, 'cache') })
   assert.equal(code, 0, `${words.join(' ')}: ${out}${err}`)
+  return out
 }
 
 /** Runs `ipfs` without a repository, as root does on a machine whose Kubo is a service. */
@@ -62,6 +63,30 @@ test('kubo-full, with pins on every peer, ends with a higher limit, and with a n
   await settled(world.daemons)
   await flotilla(world, advised(problem, 'flotilla ipfs gc'))
   for (const code of ['kubo-full', 'kubo-nearly-full'] as const) await untilEnded(client, code)
+})
+
+test('kubo-nearly-full ends with the advice of the balance, if the largest member already has every pin', { timeout }, async () => {
+  await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_DISK_METRICTTL: '1s' } })
+  const { client } = world.peer(0)
+  await flotilla(world, ['peers', 'cordon', 'peer-1'])
+  const cids = await world.content(11, { bytes: 400_000 })
+  for (const cid of cids) await client.pin(cid, { replicationMin: 2, replicationMax: 2 })
+  await settled(world.daemons)
+  await flotilla(world, ['peers', 'uncordon', 'peer-1'])
+  for (const at of [0, 1]) await ipfs(world, ['--api', world.kubo(at).address, 'config', 'Datastore.StorageMax', '4700kB'])
+  const problem = await untilProblem(client, 'kubo-nearly-full')
+  await settled(world.daemons)
+
+  const balance = () => flotilla(world, [...advised(problem, 'flotilla peers balance'), '--yes'])
+  const plan = await balance()
+  assert.match(plan, /no pin may move or fits/)
+  await flotilla(world, advised(plan, 'flotilla peers cordon'))
+  assert.doesNotMatch(await balance(), /To even out the others/)
+  await flotilla(world, advised(plan, 'flotilla peers uncordon'))
+  for (const cid of cids) await until('the old copy is unpinned', async () => (await world.holders(cid)).length === 2)
+  await settled(world.daemons)
+  await flotilla(world, advised(problem, 'flotilla ipfs gc'))
+  await untilEnded(client, 'kubo-nearly-full')
 })
 
 test('holders-unreachable ends once the lost peer is given up, and its pins are restored', { timeout }, async () => {

@@ -1,6 +1,6 @@
 /** `flotilla peers balance`: shows the plan of a balance, starts it and follows it; or stops it. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type BalancePlan, balancePlanJson } from '../../../src/api/balance.ts'
+import { type BalancePlan, balancePlanJson, evenShare } from '../../../src/api/balance.ts'
 import { balanceStatusJson } from '../../../src/api/json/balance-status.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
@@ -19,6 +19,7 @@ import {
   printJson,
   printLine,
   printLines,
+  shellWord,
   sizeOrDash,
   tableOf
 } from '../../output.ts'
@@ -29,6 +30,8 @@ const pollMs = 1_000
 const loggedProgressMs = 300_000
 /** Calls in a row that may fail, as while the peer restarts. */
 const failuresMax = 60
+/** A peer that stores this share of the bytes of the one with the most may already have most pins. */
+const mostBytesShare = 0.9
 
 export const balanceCommand = command({
   command: 'balance',
@@ -146,10 +149,26 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
     stay(unmoved.byHand, 'placed by hand'),
     stay(unmoved.older, `made before ${formatUtc(movesSince ?? 0)}, and perhaps placed by hand. --include-older moves these too`),
     stay(unmoved.other, 'short of copies, sharded, or with a holder that is down or drained'),
+    unmoved.everywhere === 0 && largePeerLine(peers),
     copies > 0 && 'Content that was unpinned counts as in use: if there is much of it, run "flotilla ipfs gc" first.',
     copies === 0 && garbageLine(peers)
   ]
   return [...peerTable(peers, 'AFTER'), '', ...lines.filter(line => line !== false)]
+}
+
+/**
+ * A balance aims at one share for all disks, but a peer takes at most one copy of a pin. So a disk that is much larger than the others may
+ * stay below that share. The others then all stay above it, and none of them takes copies from a fuller one.
+ */
+function largePeerLine(peers: readonly BalancedPeer[]): string | false {
+  const shareOf = ({ afterBytes, capacityBytes }: BalancedPeer): number => afterBytes / capacityBytes
+  const [emptiest, ...others] = peers.toSorted((one, other) => shareOf(one) - shareOf(other))
+  const shares = others.map(shareOf)
+  if (emptiest === undefined || Math.max(...shares) - Math.min(...shares) <= evenShare) return false
+  if (others.some(({ afterBytes }) => emptiest.afterBytes < mostBytesShare * afterBytes)) return false
+  const name = emptiest.peerName || emptiest.peer
+  const [cordon, uncordon] = ['cordon', 'uncordon'].map(verb => `"flotilla peers ${verb} ${shellWord(name)}"`)
+  return `${name} has room, but takes only one copy of each pin. To even out the others, run ${cordon}, balance again, and run ${uncordon}.`
 }
 
 function printStatus(status: BalanceStatus, moves: Transfer | undefined): void {

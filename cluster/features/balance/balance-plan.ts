@@ -6,7 +6,7 @@
  * pin counts with its whole size. If pins share blocks, less moves than was counted, never more.
  */
 
-import type { UnmovedPins } from '../../../src/api/balance.ts'
+import { evenShare, type UnmovedPins } from '../../../src/api/balance.ts'
 import { isPlacedByHand } from '../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { type Candidate, isInService } from '../../placement/allocator.ts'
@@ -23,8 +23,6 @@ export interface BalanceRules {
   readonly isFilling: boolean
 }
 
-/** Disks whose shares in use differ by no more than this are even. */
-export const evenShare = 0.05
 /** A copy may take a disk this far past the level, so that two disks which both pass it are still even. */
 const overshootShare = evenShare / 2
 /** Nothing moves between two disks that are closer than this. */
