@@ -89,7 +89,7 @@ export function allocate(placement: Placement): PeerId[] {
   if (chosen.length < min) {
     throw new ClusterError(
       { code: 'not_enough_peers', wanted: min, available: chosen.length },
-      `not enough peers to allocate CID. Needed at least: ${min}. Wanted at most: ${max}. Available candidates: ${chosen.length}. ${exclusions(placement)}`
+      `not enough peers to allocate CID. Needed at least: ${min}. Wanted at most: ${max}. Available candidates: ${chosen.length}. ${exclusions(placement, chosen)}`
     )
   }
   if (previousMax === undefined || isLowered(previousMax, max)) return chosen.toSorted()
@@ -369,9 +369,10 @@ function score(cid: Cid, peer: PeerId, freeBytes: number | null): number {
   return freeBytes / -Math.log((random + 0.5) / 2 ** 48)
 }
 
-function exclusions({ candidates }: Placement): string {
+/** @param available can include holders and last resorts, which get no other new pins */
+function exclusions({ candidates }: Placement, available: readonly PeerId[]): string {
   const lines = candidates.flatMap(candidate => {
-    const reason = exclusionOf(candidate, candidates)
+    const reason = available.includes(candidate.id) ? undefined : exclusionOf(candidate, candidates)
     return reason === undefined ? [] : [`${candidate.name || candidate.id} ${reason}`]
   })
   return lines.length === 0 ? `The cluster has ${candidates.length} peers.` : `Left out: ${lines.join(', ')}.`

@@ -26,7 +26,7 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
   const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
   const advice = [
     ...adviceForGarbage(report),
-    'If a collection frees too little, free up disk space',
+    'If a collection frees too little, free up disk space or enlarge the disk',
     ...adviceForPins,
     ...adviceForHeld(held),
     adviceForOtherDisk

@@ -294,6 +294,17 @@ test('a pin on every peer gets its new maximum of holders, also if no copy is kn
   assert.deepEqual(allocate(placement({ replicationMin: 1, previousMax: -1, candidates })), [peer(1), peer(2)])
 })
 
+test('an error does not name as left out a peer that it counts as available', () => {
+  const candidates = [
+    { ...candidate(1), name: 'a', isCollecting: true },
+    { ...candidate(2), name: 'b', freeBytes: 0 }
+  ]
+  assert.throws(
+    () => allocate(placement({ replicationMin: 2, replicationMax: 2, candidates })),
+    /Available candidates: 1\. Left out: b is full\.$/
+  )
+})
+
 test('a peer that collects garbage is passed over, unless a client has chosen it', () => {
   for (const isKuboBlocked of [false, true]) {
     const candidates = [{ ...candidate(1), isCollecting: true, isKuboBlocked }, candidate(2)]
