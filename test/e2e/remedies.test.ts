@@ -65,6 +65,25 @@ test('kubo-full, with pins on every peer, ends with a higher limit, and with a n
   for (const code of ['kubo-full', 'kubo-nearly-full'] as const) await untilEnded(client, code)
 })
 
+test('kubo-nearly-full ends with the advice to keep fewer copies, if pins are on each of three peers', { timeout }, async () => {
+  await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_DISK_METRICTTL: '1s' } })
+  const { client } = world.peer(0)
+  // Hashes decide which peer gives up a copy. With this many pins, each gives up enough in all but a few runs of a million.
+  const cids = await world.content(60, { bytes: 80_000 })
+  for (const cid of cids) await client.pin(cid)
+  await settled(world.daemons)
+  for (const { address } of world.kubos) await ipfs(world, ['--api', address, 'config', 'Datastore.StorageMax', '5250kB'])
+  for (const at of [0, 1, 2]) await untilProblem(client, 'kubo-nearly-full', await world.idOf(at))
+  const advice = (await client.overview()).notes?.find(note => note.includes('most pins are on every peer')) ?? assert.fail('no advice')
+
+  for (const command of ['flotilla config set', 'flotilla pin edit']) await flotilla(world, advised(advice, command))
+  assert.match(advice, /Wait until "flotilla status" counts 2 pinned copies for each pin/)
+  const status = () => flotilla(world, advised(advice, 'flotilla status'))
+  await until('status counts two copies of each pin', async () => (await status()).includes('copies: 120 pinned\n'), 90_000)
+  await flotilla(world, advised(advice, 'flotilla ipfs gc'))
+  await untilEnded(client, 'kubo-nearly-full')
+})
+
 test('kubo-nearly-full ends with the advice of the balance, if the largest member already has every pin', { timeout }, async () => {
   await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_DISK_METRICTTL: '1s' } })
   const { client } = world.peer(0)
