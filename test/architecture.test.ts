@@ -73,6 +73,7 @@ test('each top-level folder imports only those below it, and only their entry po
 /** Code that has Kubo store something without asking `cluster/admission`, and why it may. */
 const withoutAdmission = {
   'cluster/kubo/block-batches.ts #putCbor': 'lists of CIDs and probes are no content',
+  'cluster/kubo/block-batches.ts pinList': 'the same',
   'cluster/kubo/pin-lock.ts isCollecting': 'the file is empty',
   'cluster/kubo/blocks.ts import': 'its callers follow',
   'cluster/features/followers/publisher/publisher.ts #build': 'a published list is meant to be public',

@@ -8,19 +8,14 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Admitted, BlockGate, GateOptions, OfferedBlock, Purpose } from '../kubo/block-gate.ts'
 import type { FreeSpace, Share } from '../space/free-space.ts'
+import type { Leases } from '../space/leases.ts'
 import type { SwarmGuard } from './swarm-guard.ts'
 
 export interface AdmissionParts {
   readonly isDenied: (cid: Cid) => boolean
   readonly swarm: Pick<SwarmGuard, 'requireInside' | 'requireProvenInside'>
   readonly space: Pick<FreeSpace, 'reserve'>
-  readonly beginUnpinnedUpload: () => UnpinnedUpload
-}
-
-/** Pauses automatic garbage collections. Dispose of it when the upload has ended. */
-export interface UnpinnedUpload extends Disposable {
-  /** Resolves once a collection that was running has stopped. Until then it could take the new blocks. Never rejects. */
-  readonly safe: Promise<void>
+  readonly leases: Pick<Leases, 'begin'>
 }
 
 interface Rule {
@@ -58,8 +53,9 @@ export class Admission implements BlockGate {
   async admit<Offered extends OfferedBlock>(offered: readonly Offered[], { purpose, signal }: GateOptions): Promise<Admitted<Offered>> {
     await this.requireSwarm(purpose, { signal })
     const pages = offered.reduce((sum, { bytes }) => sum + Math.ceil((bytes?.length ?? 0) / pageBytes), 0)
+    // A restore brings more blocks than can be listed, so it pauses automatic collections.
+    using _lease = purpose === 'restore' ? await this.#parts.leases.begin('unpinned', { signal }) : undefined
     const reservation = await this.#parts.space.reserve(pages * pageBytes, rules[purpose].space, { signal })
-    if (purpose === 'restore') await this.#pauseCollections()
     // This comes last, because a rule may have been added while Kubo was asked.
     return { ...reservation, blocks: offered.filter(({ cid }) => !this.isDenied(cid)) }
   }
@@ -69,10 +65,5 @@ export class Admission implements BlockGate {
     const { swarm } = this.#parts
     if (rules[purpose].swarm === 'inside') await swarm.requireInside(options)
     if (rules[purpose].swarm === 'proven') await swarm.requireProvenInside(options)
-  }
-
-  async #pauseCollections(): Promise<void> {
-    using upload = this.#parts.beginUnpinnedUpload()
-    await upload.safe
   }
 }

@@ -2,7 +2,8 @@
  * Applies the rules for uploads while they last, and ends those whose Kubo has a hung disk. The check of space goes by what is free and not
  * by an upload's length, because blocks that Kubo has take none. Deny rules apply when a root is pinned: only then is its CID known.
  */
-import type { UploadOptions, UploadPermit } from '../../src/api/upload-pipeline.ts'
+import type { LeaseOptions } from '../../src/api/leases.ts'
+import type { UploadPermit } from '../../src/api/upload-pipeline.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
@@ -10,10 +11,10 @@ import { formatSize } from '../../src/text/size.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
 import type { FreeSpace } from '../space/free-space.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
-import { type Admission, type AdmissionParts, rules } from './admission.ts'
+import { type Admission, rules } from './admission.ts'
 import type { SwarmGuard } from './swarm-guard.ts'
 
-export interface UploadPermitsParts extends Pick<AdmissionParts, 'beginUnpinnedUpload'> {
+export interface UploadPermitsParts {
   readonly admission: Pick<Admission, 'requireSwarm'>
   readonly swarm: Pick<SwarmGuard, 'refusal'>
   readonly space: Pick<FreeSpace, 'polledRoom' | 'polledRefusal' | 'reserve'>
@@ -34,6 +35,8 @@ const heldMsMax = 20_000
 export class UploadPermits {
   readonly #parts: UploadPermitsParts
   readonly #holds = new Set<Promise<void>>()
+  /** Each ends its upload. */
+  readonly #ofCustomers = new Set<AbortController>()
   #running = 0
   #uncheckedBytes = 0
   #stepBytes: number = step.minBytes
@@ -61,8 +64,12 @@ export class UploadPermits {
     }
   }
 
+  endCustomers(reason: ClusterError): void {
+    for (const upload of this.#ofCustomers) upload.abort(reason)
+  }
+
   /** See `UploadApi.admit`. */
-  async admit(options: UploadOptions): Promise<UploadPermit> {
+  async admit(options: LeaseOptions): Promise<UploadPermit> {
     const { space, tracker, clock } = this.#parts
     const [hold] = this.#holds
     if (hold) await sleepUnlessWoken(clock, heldMsMax, { woken: hold, signal: options.signal })
@@ -72,9 +79,7 @@ export class UploadPermits {
     if (this.#refusal !== undefined || roomBytes < 0) await this.#check()
     if (this.#refusal !== undefined) throw this.#refusal
     this.#stepBytes = Math.min(this.#stepBytes, stepFor(roomBytes))
-    const held = new DisposableStack()
-    if (options.isUnpinned) await held.use(this.#parts.beginUnpinnedUpload()).safe
-    return this.#newPermit(held)
+    return this.#newPermit(options)
   }
 
   /** See `UploadApi.refusal`. It goes by what Kubo has last said. */
@@ -94,16 +99,18 @@ export class UploadPermits {
     }
   }
 
-  /** @param held is disposed of with the permit */
-  #newPermit(held: DisposableStack): UploadPermit {
+  #newPermit({ prefix }: LeaseOptions): UploadPermit {
     const { tracker, clock } = this.#parts
-    const hung = new AbortController()
+    const held = new DisposableStack()
+    const ended = new AbortController()
+    if (prefix) this.#ofCustomers.add(ended)
+    held.defer(() => this.#ofCustomers.delete(ended))
     let progressMs = clock.monotonicMs()
     this.#running++
     held.defer(() => this.#running--)
     const ticker = clock.every(stall.tickMs, () => {
       const nowMs = clock.monotonicMs()
-      if (tracker.isKuboDiskHung) hung.abort(diskHangs())
+      if (tracker.isKuboDiskHung) ended.abort(diskHangs())
       else if (nowMs - progressMs >= stall.ms) {
         tracker.checkDisk(Math.max(progressMs, nowMs - stall.againMs))
         tracker.checkForCollection()
@@ -116,7 +123,7 @@ export class UploadPermits {
       if (this.#uncheckedBytes >= this.#stepBytes) void this.#check()
       return this.#refusal
     }
-    return { count, signal: hung.signal, [Symbol.dispose]: () => held.dispose() }
+    return { count, signal: ended.signal, [Symbol.dispose]: () => held.dispose() }
   }
 
   #check(): Promise<void> {

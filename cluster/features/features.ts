@@ -95,7 +95,7 @@ export function buildFeatures(core: Core) {
     trash: trash.hook,
     balance: balance.hook,
     locate: blockIndex.locate,
-    beginUnpinnedUpload: autoGc.beginUnpinnedUpload,
+    suspendAutoGc: autoGc.suspendAutoGc,
     ...names.hooks
   }
   return { all, hooks, accessTo: customers.accessTo, content: gateway.content, awaitPolicy: config.awaitPolicy }

@@ -146,6 +146,29 @@ export class BlockBatches {
     }
   }
 
+  /**
+   * Pins a list of blocks. Unlike `pin/add`, this neither reads nor fetches them.
+   * @param options.beforePin gets the CID of the list
+   */
+  async pinList(
+    cids: readonly Cid[],
+    { beforePin, signal }: { readonly beforePin: (list: Cid) => Promise<void> } & Abortable
+  ): Promise<void> {
+    const bytes = encode(cids.map(cborLink))
+    await beforePin(cborCid(bytes))
+    const path = 'block/put?cid-codec=dag-cbor&mhtype=sha2-256&pin=true&offline=true'
+    await this.#transport.bytes(path, { file: [bytes], bytesMax: answerBytesMax, signal })
+  }
+
+  /** Succeeds if the list has no pin. */
+  async unpinList(list: Cid, { signal }: Abortable): Promise<void> {
+    try {
+      await this.#transport.bytes(`pin/rm?arg=${list}&offline=true`, { bytesMax: answerBytesMax, signal })
+    } catch (error) {
+      if (!isFault(error, 'kubo_error') || !/not pinned( or pinned indirectly)?$/.test(error.message)) throw error
+    }
+  }
+
   /** About the bytes of these blocks, without their children. @param cids in version 1 @throws ClusterError, also if one is missing */
   async sizeOf(cids: readonly Cid[], { signal }: Abortable): Promise<number> {
     const list = await this.#putList(cids.map(rawCid), signal)
@@ -230,7 +253,7 @@ export class BlockBatches {
 
   async #putCbor(bytes: Uint8Array, signal: AbortSignal | undefined): Promise<Cid> {
     await this.#transport.bytes('block/put?mhtype=sha2-256&offline=true', { file: [bytes], bytesMax: answerBytesMax, signal })
-    return blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
+    return cborCid(bytes)
   }
 
   async *#export(cids: readonly Cid[], options: string, signal: AbortSignal | undefined): AsyncGenerator<Block, void, undefined> {
@@ -280,6 +303,10 @@ class Unanswered {
     if ('fault' in item) return names.map(cid => ({ ...item, cid }))
     return names.map((cid, at) => unlessOversized({ cid, bytes: at === 0 ? item.bytes : Buffer.from(item.bytes) }))
   }
+}
+
+function cborCid(bytes: Uint8Array): Cid {
+  return blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
 }
 
 /** A section of a CAR holds the CID too. The text of a CID is longer than its bytes, so few CIDs have to be decoded. */

@@ -23,6 +23,7 @@ const schemas = {
   block: z.object({ Size: z.number().default(0) }),
   broken: z.object({ Cid: cidText }),
   stat: z.object({ Hash: cidText }),
+  file: z.object({ Links: z.array(z.object({ Name: z.literal('').optional() })) }),
   entries: z.object({ Entries: z.array(z.object({ Name: z.string(), Hash: cidText })).nullish() })
 }
 /** Subgraphs that a walk remembers, so that it does not enter a shared one again and again. */
@@ -99,11 +100,17 @@ export class LocalBlocks {
   }
 
   /** The links of one block, as Kubo decodes it. A block that Kubo lacks has none. */
-  async links(cid: Cid, { isStrict = false, signal }: WalkOptions): Promise<readonly Cid[]> {
+  async links(cid: Cid, options: WalkOptions): Promise<readonly Cid[]> {
+    return (await this.node(cid, options)).links
+  }
+
+  /** As {@link links}. `isFile`: they have no names, like those from a UnixFS file to its chunks. */
+  async node(cid: Cid, { isStrict = false, signal }: WalkOptions): Promise<{ readonly links: readonly Cid[]; readonly isFile: boolean }> {
     try {
-      return linksIn(await this.#transport.json(`dag/get?arg=${cid}&offline=true`, z.unknown(), { signal }))
+      const node = await this.#transport.json(`dag/get?arg=${cid}&offline=true`, z.unknown(), { signal })
+      return { links: linksIn(node), isFile: schemas.file.safeParse(node).success }
     } catch (error) {
-      if (isAbsent(error) || (!isStrict && error instanceof KuboError && error.hasCommandFailed)) return []
+      if (isAbsent(error) || (!isStrict && error instanceof KuboError && error.hasCommandFailed)) return { links: [], isFile: false }
       throw error
     }
   }

@@ -2,7 +2,11 @@
  * Garbage collections of this peer's Kubo that the cluster starts. They take no content for which a pin still waits: its only copy may lie
  * here without a pin, because the pin belongs to another peer that has not fetched it yet. So before Kubo begins, such content is pinned.
  * Like every copy that others are to hold, it goes once they have it (`desired.ts`).
+ *
+ * An operator chooses the moment of a collection, and accepts that all other blocks without a pin go. One that begins by itself has a
+ * {@link Retention}, which keeps more.
  */
+import type { LeaseKind } from '../../src/api/leases.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
@@ -19,7 +23,7 @@ import { fullDiskAdvice, type SpareBlock } from './spare-block.ts'
 export interface GarbageCollectorParts {
   readonly kubo: Pick<Kubo, 'collect' | 'missing' | 'hasPin' | 'isCollecting'>
   readonly tracker: Pick<KuboTracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts' | 'operations'>
-  readonly guard: Pick<GcGuard, 'requireNoLongFetch' | 'announce' | 'drainUploads' | 'admit'>
+  readonly guard: Pick<GcGuard, 'requireNoLongFetch' | 'announce' | 'drainUploads' | 'holdLeases' | 'requireNoLease' | 'admit'>
   readonly spareBlock: Pick<SpareBlock, 'is' | 'removeIfDiskIsFull' | 'renew'>
   readonly informer: Pick<Informer, 'refresh'>
   readonly clock: Pick<Clock, 'every' | 'sleep'>
@@ -33,12 +37,33 @@ export interface GarbageCollectorParts {
   readonly isOurs: (pin: Pin) => boolean
   /** Resolves once this peer has applied everything that was committed before the call. */
   readonly readBarrier: (options: Abortable) => Promise<void>
+  /** Resolves once no automatic collection runs. None begins until the result is disposed of. */
+  readonly suspendAutomatic: () => Promise<Disposable>
+}
+
+/** Keeps blocks that have no pin through one collection. The methods are called in this order, and end the collection if they throw. */
+export interface Retention {
+  /** The search for pins without a complete copy begins. */
+  onSearch(): void
+  /** It has found one that is not whole here either. */
+  onIncomplete(pin: Pin, status: PinStatus, options: Abortable): Promise<void>
+  /** Does the long part of the work, while no call is held back. */
+  prepare(options: Abortable): Promise<void>
+  /** Kubo stores and unpins nothing any more. */
+  finish(options: Abortable): Promise<void>
 }
 
 interface GcOptions extends Abortable {
   readonly timeouts?: GcTimeouts
+  readonly retention?: Retention
+  /** With a retention: called when an upload without a pin has to wait for the collection. */
+  readonly onUploadWaiting?: () => void
   /** Called right before Kubo begins, when it unpins nothing any more. The collection ends if this throws. */
   readonly confirm?: () => void
+}
+
+interface KeepOptions extends Abortable {
+  readonly retention?: Retention | undefined
 }
 
 /** Pins that are checked in Kubo at the same time. */
@@ -69,8 +94,10 @@ export class GarbageCollector {
    * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcGuard` says; `no_leader` and others if
    * it cannot be found out what is agreed
    */
-  async *collect({ timeouts = defaultTimeouts, confirm, signal }: GcOptions = {}): AsyncIterable<Omit<Collected, 'peer'>> {
-    const { guard, spareBlock, informer, tracker, clock, readBarrier } = this.#parts
+  async *collect(options: GcOptions = {}): AsyncIterable<Omit<Collected, 'peer'>> {
+    const { guard, spareBlock, informer, tracker, clock, readBarrier, suspendAutomatic } = this.#parts
+    const { timeouts = defaultTimeouts, retention, onUploadWaiting, confirm, signal } = options
+    using _suspended = retention ? undefined : await suspendAutomatic()
     using limit = new AbortScope([signal])
     using _watching = clock.every(lockMs, () => {
       if ((tracker.kuboGoneMs ?? 0) >= frozenMs) limit.abort(new ClusterError({ code: 'timeout' }, 'its Kubo does not answer'))
@@ -80,14 +107,22 @@ export class GarbageCollector {
     const pending = await this.#waitForUnpins(limit)
     using announced = new DisposableStack()
     using held = new DisposableStack()
+    const leased: readonly LeaseKind[] = retention ? ['unpinned', 'import', 'mfs'] : ['mfs']
     const drain = async (): Promise<void> => {
+      await retention?.prepare(limit)
       announced.defer(() => spareBlock.renew())
       announced.use(guard.announce())
-      held.use(await guard.drainUploads({ ...timeouts, signal: limit.signal }))
+      if (retention) announced.use(guard.holdLeases(['unpinned'], onUploadWaiting))
+      held.use(await guard.drainUploads({ ...timeouts, leased: retention ? ['unpinned'] : [], signal: limit.signal }))
     }
-    await this.#keepApplied({ afterWalk: drain, signal: limit.signal })
+    retention?.onSearch()
+    await this.#keepApplied({ afterWalk: drain, retention, signal: limit.signal })
     held.use(await guard.admit({ ...timeouts, signal: limit.signal }))
+    // The other kinds are held back only now, because Kubo's lock would not hold them back earlier.
+    announced.use(guard.holdLeases(leased))
+    await guard.requireNoLease(leased, limit)
     await spareBlock.removeIfDiskIsFull(limit)
+    await retention?.finish(limit)
     confirm?.()
     // Pins that wait for the lock are what tells the other peers that the collection takes long.
     using _releasing = clock.every(lockMs, () => held.dispose())
@@ -147,14 +182,15 @@ export class GarbageCollector {
    * As {@link keepAwaited}, for the pins that this peer has applied.
    * @param options.afterWalk may take long: pins that change meanwhile are kept too
    */
-  async #keepApplied({ afterWalk, signal }: { readonly afterWalk?: () => Promise<void> } & Abortable): Promise<void> {
+  async #keepApplied({ afterWalk, ...options }: { readonly afterWalk?: () => Promise<void> } & KeepOptions): Promise<void> {
     const { pinset, statuses } = this.#parts
+    const { signal } = options
     // Pins that are added or changed during the walk may be behind it.
     const changed = new Set<Cid>()
     using _changes = pinset.onChange(changes => {
       for (const { cid, after } of changes) if (after) changed.add(cid)
     })
-    await this.#keepAll(statuses.many({ signal }), signal)
+    await this.#keepAll(statuses.many({ signal }), options)
     await afterWalk?.()
     // A pin that changes during the last pass is as safe as one that changes while Kubo collects. If it was agreed before the call, the walk
     // has seen it, and no Kubo removes a copy before the new holders have theirs. If it is new, its content has a pin in Kubo if it was
@@ -163,17 +199,17 @@ export class GarbageCollector {
       const cids = [...changed]
       changed.clear()
       // Like the walk, this asks each peer once for many pins. One call for each pin would take about a second if a peer is down.
-      await this.#keepAll(statuses.many({ cids, isRecorded: true, signal }), signal)
+      await this.#keepAll(statuses.many({ cids, isRecorded: true, signal }), options)
     }
   }
 
-  async #keepAll(pins: AsyncIterable<PinStatus>, signal: AbortSignal | undefined): Promise<void> {
+  async #keepAll(pins: AsyncIterable<PinStatus>, options: KeepOptions): Promise<void> {
     const checks = new Set<Promise<void>>()
     try {
-      for await (const { cid, peers } of pins) {
-        if ([...peers.values()].some(({ status }) => status === 'pinned')) continue
+      for await (const status of pins) {
+        if ([...status.peers.values()].some(({ status }) => status === 'pinned')) continue
         // A failed check stays in the set, so that `race` or `all` throws its error, also if it fails during the wait for the next pin.
-        const check = this.#keep(cid, { signal }).then(() => void checks.delete(check))
+        const check = this.#keep(status, options).then(() => void checks.delete(check))
         check.catch(() => {})
         checks.add(check)
         if (checks.size >= checksMax) await Promise.race(checks)
@@ -185,7 +221,8 @@ export class GarbageCollector {
   }
 
   /** Pins the content of a pin that no holder has, if all of it is here. */
-  async #keep(cid: Cid, { signal }: Abortable): Promise<void> {
+  async #keep(status: PinStatus, { retention, signal }: KeepOptions): Promise<void> {
+    const { cid } = status
     const { kubo, tracker, pinset, isOurs, isLostCopy, isUndecodable } = this.#parts
     const pin = await pinset.get(cid)
     if (pin === undefined || pin.type === 'meta-pin' || (await covers(kubo, pin, { signal }))) return
@@ -200,7 +237,8 @@ export class GarbageCollector {
     }
     if (damage !== null) {
       // Without its root nothing of it is here.
-      if (!(await isLostCopy(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null) return
+      if (!(await isLostCopy(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null)
+        return await retention?.onIncomplete(pin, status, { signal })
       throw refused(
         `nothing was collected: ${cid} is whole on no peer, and parts of it are here. Once it is whole again, or unpinned, garbage can be collected`
       )

@@ -98,14 +98,25 @@ export class PartialCopies {
 
   /** A part that no garbage collection may take now. */
   async findSpared(): Promise<PartialCopy | undefined> {
-    const { clock, isUnfinished } = this.#parts
-    await this.#load()
-    for (const copy of this.all) {
-      const restMs = sparedUntil(copy) - clock.wallMs()
-      // More than the maximum is left only after a clock was wrong.
-      if (restMs > 0 && restMs <= spared.maxMs && (await isUnfinished(copy.cid))) return copy
-    }
+    for await (const copy of this.spared()) return copy
     return undefined
+  }
+
+  /** All such parts. */
+  async *spared(): AsyncIterable<PartialCopy> {
+    await this.#load()
+    for (const copy of this.all) if (this.#isInTime(copy) && (await this.#parts.isUnfinished(copy.cid))) yield copy
+  }
+
+  /** Call it before a garbage collection, which takes the parts that are no longer spared. */
+  forgetExpired(): void {
+    for (const copy of this.all) if (!this.#isInTime(copy)) this.forget(copy.cid)
+  }
+
+  #isInTime(copy: PartialCopy): boolean {
+    const restMs = sparedUntil(copy) - this.#parts.clock.wallMs()
+    // More than the maximum is left only after a clock was wrong.
+    return restMs > 0 && restMs <= spared.maxMs
   }
 
   #dropLeastSpared(): void {

@@ -508,10 +508,10 @@ export class KuboTracker implements Tracker {
     return suspension.move()
   }
 
-  /** Ends the fetches for which a garbage collection would wait. All unfinished copies lose their blocks to it. */
+  /** Ends the fetches for which a garbage collection would wait. Unfinished copies may lose their blocks to it. */
   yieldToCollection(): void {
     this.#monitor.preemptLockHolders()
-    for (const { cid } of this.partial.all) this.partial.forget(cid)
+    this.partial.forgetExpired()
     for (const { cid, maxBytes } of this.#scheduler.operations.values())
       if (maxBytes > 0) this.#scheduler.dispatch(cid, { type: 'learned', facts: { maxBytes: 0 } })
   }

@@ -32,7 +32,7 @@ export function buildCopies(
   { self, clock, settings, network: rpc, pinset, agreed, ipfs, tasks, later, features, monitor, emit, log }: LowerLayers,
   { roster, candidates, duties }: PeersParts,
   pins: Pick<Pins, 'setHolders'>,
-  { uploads }: AdmissionParts
+  { uploads, leases }: AdmissionParts
 ) {
   const { consensus, members, requireState, isLeader } = agreed
   const { kubo, tracker, informer, records, verifier, reported, isLostCopy } = ipfs
@@ -60,7 +60,7 @@ export function buildCopies(
   }
   const isReceiving = () => later.parts.pipelines.receiver.isBusy
   const onChange = () => later.parts.reporter.sendNow()
-  const gcGuard = new GcGuard({ pinLock: kubo.pinLock, tracker, uploads, isReceiving, onChange, clock })
+  const gcGuard = new GcGuard({ pinLock: kubo.pinLock, tracker, uploads, leases, isReceiving, onChange, clock })
   const spareBlock = new SpareBlock({ self, kubo, informer, isCollecting: () => gcGuard.isCollecting })
   const collection = new GarbageCollector({
     guard: gcGuard,
@@ -74,7 +74,8 @@ export function buildCopies(
     isLostCopy,
     isUndecodable: (pin, options) => isUndecodable(kubo, pin, options),
     isOurs: pin => holds(self, pin),
-    readBarrier
+    readBarrier,
+    suspendAutomatic: () => features.parts.hooks.suspendAutoGc()
   })
   const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members, clock })
   return {

@@ -86,6 +86,7 @@ export async function buildCore(
   const lists = new ListLimiter({ clock, log })
   later.set({
     admission,
+    time: peers.time,
     consensus: agreed.consensus,
     invitations: peers.invitations,
     replacement: peers.replacement,

@@ -4,7 +4,6 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import type { AgreedPolicy } from '../../src/policy.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, Collected, IpfsPath, PeerId } from '../../src/types.ts'
-import type { UnpinnedUpload } from '../admission/admission.ts'
 import type { PinHooks } from '../pins/pin-hooks.ts'
 
 export interface Hooks extends PinHooks {
@@ -17,8 +16,8 @@ export interface Hooks extends PinHooks {
   readonly placeStaged: (staging: NonNullable<PinCall['staging']>, options: PinCall) => Promise<PinCall>
   /** Finds the members that have a block, so that the IPFS proxy can hand a call to one of them. */
   readonly locate: ContentApi['locate']
-  /** Call it before a client's blocks go into this peer's Kubo without a pin. */
-  readonly beginUnpinnedUpload: () => UnpinnedUpload
+  /** Resolves once no automatic garbage collection runs on this member. None begins until the result is disposed of. */
+  readonly suspendAutoGc: () => Promise<Disposable>
 }
 
 /** Resolves paths as Kubo does, but also knows the names of the cluster. */

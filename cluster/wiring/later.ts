@@ -19,10 +19,12 @@ import type { Relocator } from '../pins/relocator.ts'
 import type { SmallUploads } from '../pipeline/small-uploads.ts'
 import type { PipelineSource } from '../pipeline/source.ts'
 import type { HolderReplacer } from '../repair/holder-replacer.ts'
+import type { ClusterTime } from '../reports/cluster-time.ts'
 import type { SectionSource } from '../reports/report-section.ts'
 import type { ReportSender } from '../reports/report-sender.ts'
 import type { Fragments } from '../space/fragments.ts'
 import type { GcGuard } from '../space/gc-guard.ts'
+import type { GracePeriods } from '../space/grace-periods.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
 import type { Pipelines } from '../tracker/pipelined-fetch.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
@@ -30,7 +32,13 @@ import type { Hooks } from './hooks.ts'
 
 export interface LaterParts {
   /** The client of Kubo asks the gate, which needs that client and the tracker to know the free space. */
-  readonly admission: { readonly gate: Admission; readonly fragments: Pick<Fragments, 'onSpaceNeeded'> }
+  readonly admission: {
+    readonly gate: Admission
+    readonly fragments: Pick<Fragments, 'onSpaceNeeded'>
+    readonly grace: Pick<GracePeriods, 'onUnpinning'>
+  }
+  /** Grace periods go by the time of the cluster, which needs the reports. */
+  readonly time: Pick<ClusterTime, 'latestMs'>
   /** The network and the tracker are built before consensus. */
   readonly consensus: Pick<Consensus, 'members' | 'removedAt' | 'readBarrier' | 'fenceAbandoned'>
   /** Consensus asks `Invitations` whether a peer may join, and `Invitations` proposes its changes to consensus. */

@@ -67,8 +67,14 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
       settings.hasPipelines ? source.openUpload((await receiversOf(upload)).filter(peer => !isCollecting(peer))) : undefined,
     admit: async (port, options) => (port === 'proxy' && settings.proxyKubo !== null ? undefined : admission.uploads.admit(options)),
     refusal: () => (settings.proxyKubo === null ? admission.uploads.refusal() : undefined),
-    beginUnpinned: () => (settings.proxyKubo === null ? features.parts.hooks.beginUnpinnedUpload() : undefined),
-    isCollecting: () => settings.proxyKubo === null && later.parts.gcGuard.isCollecting
+    isCollecting: () => settings.proxyKubo === null && later.parts.gcGuard.isCollecting,
+    // These apply whatever address the proxy has for its Kubo, because two addresses may name the same one.
+    lease: (kind, options) => admission.leases.begin(kind, options),
+    onShownInMfs: cid => admission.grace.onShown(cid, { wasInMfs: true }),
+    onManualUnpin: cid => admission.grace.onUnpinning(cid),
+    onUploaded: cid => admission.uploaded.add(cid),
+    isUploaded: path => admission.uploaded.has(path),
+    fetchWhole: (path, options) => admission.uploaded.fetchWhole(path, options)
   }
   return { source, receiver, holder, smallUploads, uploads, start }
 }

@@ -24,6 +24,7 @@ export async function serveMembers(core: Core, features: readonly Feature[]): Pr
   const { clock, tasks, agreed, ipfs, peers, copies, health, events, activity } = core
   await agreed.removalTime.start()
   await core.admission.fragments.load()
+  await core.admission.grace.load()
   await peers.replacement.load()
   await core.readiness.refill.load()
   core.pipelines.start()
@@ -70,7 +71,7 @@ export function startWorkers(core: Core, features: readonly Feature[]): void {
   ipfs.subscriptions.use(ipfs.reported.watchPins())
   tasks.spawn(clock, core.storeCheck.worker, pinset.groups.worker(clock), core.admission.fragments.worker, copies.spareBlock.worker)
   tasks.spawn(clock, ipfs.missing.worker, copies.lost.worker, core.readiness.refill.worker, activity.worker, health.shortPins.worker)
-  tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker)
+  tasks.spawn(clock, health.arrivals.copyWorker, health.arrivals.storeWorker, core.admission.uploaded.worker)
   tasks.spawn(clock, core.peers.storedTags.worker, repair.repinner.worker, repair.expiry, copies.failover.worker)
   tasks.spawn(clock, core.peers.votes.worker, core.peers.replacement.worker, core.peers.rejoin.worker)
   tasks.spawn(clock, ownAddressesWorker({ ...core.agreed, log: core.log }))

@@ -71,7 +71,10 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
   const isSpare = async (cid: Cid, options: Abortable): Promise<boolean> => {
     if (!(await desired.isSpare(cid, options))) return false
     const isOutdated = await features.parts.hooks.denials.keepRemainder(cid, options)
-    return !isOutdated || desired.isSpare(cid, options)
+    if (isOutdated && !(await desired.isSpare(cid, options))) return false
+    // If the pin still exists, its holders have all these blocks.
+    if ((await pinset.get(cid)) === undefined) later.parts.admission.grace.onUnpinning(cid)
+    return true
   }
   const originPeerings = new OriginPeerings({ swarm: kubo.swarm, self, clock })
   const tracker: KuboTracker = opened.use(
@@ -164,6 +167,7 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
   const sizes = new Sizes({ kubo, store, isRecorded, tasks })
   return {
     kubo,
+    kuboOfProxy: otherKubo ?? kubo,
     sizes,
     graceMsMax,
     records,

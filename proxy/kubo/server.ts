@@ -43,6 +43,8 @@ import { DownloadSlots, downloadCommands } from './http/download-slots.ts'
 import { hasBody, headerOf, headerPairs, type RequestHead } from './http/head.ts'
 import { readQuery, requestPathOf, splitTarget } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
+import { leasedCall } from './leases/leased-calls.ts'
+import { storingOf } from './leases/storing-commands.ts'
 import { contentReadOf } from './reads/content-read.ts'
 import { ReadRouter } from './reads/read-router.ts'
 
@@ -174,7 +176,7 @@ class IpfsProxy implements OpenServer {
     this.#cluster = cluster
     this.#uploads = uploads
     this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
-    this.#failover = new MemberRelay({ cluster, profile: this.#profile, log }, { waitFor })
+    this.#failover = new MemberRelay({ cluster, uploads, profile: this.#profile, log }, { waitFor })
     this.#reads = new ReadRouter({ cluster, relay: this.#failover })
   }
 
@@ -377,15 +379,26 @@ class IpfsProxy implements OpenServer {
       const isOfPins = found !== undefined || (path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
       if (isOfPins) return refuse(400, 'an argument is missing, or an option cannot be read')
     }
-    // An upload that is left pins nothing. It needs a permit only to be metered, or to wait for a garbage collection.
-    const withPermit = (caller?.beginUpload || this.#uploads.isCollecting()) && readUpload(head.target)
+    // An upload that is left pins nothing. The proxy reads it only to meter it, to list the blocks of its archives, or for a garbage collection.
+    const isRead = caller?.beginUpload || this.#uploads.isCollecting() || (path === '/api/v0/dag/import' && hasBody(head))
+    const withPermit = isRead && readUpload(head.target)
     if (withPermit) return this.#run(withPermit, client)
     const refusal = hasBody(head) && storesContent(head.target) ? this.#uploads.refusal() : undefined
     if (refusal) return serve(({ response }) => sendFailure(response, refusal))
     const withoutKubo = this.#withoutKubo(head, client)
     if (withoutKubo) return withoutKubo
-    const decision = this.#unreplicatedCommand(path) ?? this.#passOrRelay(head, client)
-    return decision.kind === 'pass' && storesUnpinned(head, path) ? { ...decision, permit: this.#uploads.beginUnpinned() } : decision
+    return this.#unreplicatedCommand(path) ?? this.#withLease(head, client) ?? this.#passOrRelay(head, client)
+  }
+
+  /** @returns `undefined` if the call leaves nothing in Kubo that a garbage collection must keep */
+  #withLease(head: RequestHead, client: Client): Decision | undefined {
+    const { path = '', ports, caller } = client
+    const storing = storingOf(head.target, path)
+    if (storing === undefined) return undefined
+    const isAuthorized = async (command: string) =>
+      (await this.#runnerFor(client).gate.check(command, head.headers, ports)).refusal === null
+    const decide = () => this.#withoutKubo(head, client) ?? this.#passOrRelay(head, client)
+    return leasedCall(this.#uploads, { head, path, storing, prefix: caller?.prefix, isAuthorized, decide })
   }
 
   #passOrRelay(sent: RequestHead, client: Client): Decision {
@@ -465,11 +478,6 @@ function readsByPath(path = ''): boolean {
 /** Whether Kubo stores the body of this call, with or without a pin. */
 function storesContent(target: string): boolean {
   return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(requestPathOf(target) ?? '')
-}
-
-/** For a call that passes to Kubo. What is written into MFS needs no pin. */
-function storesUnpinned(head: RequestHead, path = ''): boolean {
-  return path.startsWith('/api/v0/object/patch/') || (hasBody(head) && readUpload(head.target) !== undefined)
 }
 
 function refuse(status: number, message: string): Decision {

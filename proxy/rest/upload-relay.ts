@@ -81,6 +81,7 @@ export class UploadRelay implements AsyncDisposable {
     signal.addEventListener('abort', () => accepted.stream.destroy(), { once: true })
     body.pipe(accepted.stream)
     for await (const answer of accepted.answers) {
+      if (answer.kind === 'line' && answer.line.cid !== null) this.#parts.uploads.onUploaded(answer.line.cid)
       if (answer.kind === 'line') yield answer.line
       if (answer.kind === 'failed') throw new ClusterError(faultFromHeader(answer.fault) ?? memberFailed.fault, answer.message)
       // The client's next call may be about its pins. They are agreed, whether or not this succeeds.

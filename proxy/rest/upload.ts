@@ -25,6 +25,7 @@ import { formOf } from '../kubo/commands/arguments.ts'
 import { rollBack as rollBackPin } from '../kubo/commands/roll-back.ts'
 import { readLeafFormat } from '../kubo/failover/import-settings.ts'
 import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
+import { UploadLease } from '../kubo/leases/upload-lease.ts'
 import { UploadTap } from '../kubo/pipeline/upload-tap.ts'
 import type { AddOptions } from './add-options.ts'
 import { detectHungKubo } from './hung-kubo.ts'
@@ -148,6 +149,7 @@ class KuboStorage implements Disposable {
   readonly #firstPart = new FirstPart()
   readonly #sniff = (bytes: Buffer) => {
     this.#firstPart.read(bytes)
+    this.#lease?.read(bytes)
     if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
     this.#diskFull ??= this.#permit?.count(bytes.length)
     if (this.#diskFull) this.#giveUp(this.#diskFull)
@@ -160,6 +162,8 @@ class KuboStorage implements Disposable {
   readonly #meter: UploadMeter | undefined
   /** Only for an import that pins. */
   readonly #archives: ArchiveForm | undefined
+  readonly #boundary: string | undefined
+  #lease: UploadLease | undefined
   #permit: UploadPermit | undefined
   #diskFull: ClusterError | undefined
   #isGivenUp = false
@@ -172,6 +176,7 @@ class KuboStorage implements Disposable {
     const { limit, options, type } = call
     const form = formOf(['Content-Type', type])
     const boundary = typeof form === 'string' ? undefined : form.boundary
+    this.#boundary = boundary
     if (options.command === 'dag/import' && options.pin !== null && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
     if (options.pin !== null && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
     if (limit === undefined) return
@@ -188,10 +193,16 @@ class KuboStorage implements Disposable {
   }
 
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
-    const { options, body, type, signal } = this.#call
-    const permit = await this.#parts.uploads.admit('rest', { isUnpinned: options.pin === null, signal })
-    this.#permit = permit
-    permit?.signal.addEventListener('abort', () => this.#stop.abort(permit.signal.reason))
+    const { uploads } = this.#parts
+    const { options, caller, body, type, signal } = this.#call
+    const admission = { prefix: caller.prefix, signal }
+    const stored = { command: options.command, pins: options.pin !== null, boundary: this.#boundary }
+    const stopWith = (ended: AbortSignal | undefined) => ended?.addEventListener('abort', () => this.#stop.abort(ended.reason))
+    this.#permit = await uploads.admit('rest', admission)
+    stopWith(this.#permit?.signal)
+    const lease = await UploadLease.begin(uploads, { ...stored, ...admission })
+    this.#lease = lease
+    stopWith(lease.signal)
     signal.throwIfAborted()
     signal.addEventListener('abort', this.#onDisconnect, { once: true })
     body.on('data', this.#sniff)
@@ -212,7 +223,7 @@ class KuboStorage implements Disposable {
     })
     uploaded.catch(() => {}) // it is aborted if `#pinSeparately` wins the race
     this.#kubo = await Promise.race([uploaded, this.#pinnedSeparately.promise])
-    const { values } = this.#kubo
+    const values = reportedTo(lease, this.#kubo.values)
     return options.command === 'add' ? fileLines(values, options, this.#firstPart) : archiveLines(values, options, this.#firstPart)
   }
 
@@ -310,6 +321,7 @@ class KuboStorage implements Disposable {
     this.#call.body.off('data', this.#sniff)
     this.#kubo?.[Symbol.dispose]()
     this.#permit?.[Symbol.dispose]()
+    this.#lease?.[Symbol.dispose]()
     this.tap?.[Symbol.dispose]()
   }
 }
@@ -317,6 +329,15 @@ class KuboStorage implements Disposable {
 function tapOf({ uploads, kubo, log }: UploadParts, { options, caller }: UploadCall, boundary: string): UploadTap {
   const upload = { ...options.pin, command: options.command, boundary, caller }
   return new UploadTap({ uploads, log, readLeafFormat: signal => readLeafFormat(kubo, String(options.kubo), signal) }, upload)
+}
+
+/** Passes Kubo's lines on, and to the lease too. */
+async function* reportedTo(lease: UploadLease, values: AsyncIterable<unknown>): AsyncGenerator<unknown, void, undefined> {
+  for await (const value of values) {
+    lease.onLine(JSON.stringify(value))
+    yield value
+  }
+  lease.onStored()
 }
 
 /** Reads the lines of `add`. Roots are the entries outside of folders. If everything is wrapped in a folder, it is the only root. */

@@ -1,12 +1,12 @@
 /** What the servers need while an upload arrives: to know that Kubo may take it, and to have it copied. Not available over HTTP. */
 import type { Block } from '../blocks/types.ts'
 import type { ClusterError } from '../errors.ts'
-import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid } from '../types.ts'
 import type { Caller } from './cluster-api.ts'
 import type { PinCall } from './core.ts'
+import type { LeaseApi, LeaseOptions } from './leases.ts'
 
-export interface UploadApi {
+export interface UploadApi extends LeaseApi {
   /** Chooses the holders of an upload, and never fails. @returns `undefined` if its copies are to be made after it has been pinned */
   openPipeline(upload: PlannedPin): Promise<UploadPipeline | undefined>
   /**
@@ -14,28 +14,18 @@ export interface UploadApi {
    * @returns `undefined` if that port has another Kubo than the peer
    * @throws ClusterError `refused` if Kubo is full or outside the private swarm; `kubo_unreachable`
    */
-  admit(port: 'rest' | 'proxy', options: UploadOptions): Promise<UploadPermit | undefined>
+  admit(port: 'rest' | 'proxy', options: LeaseOptions): Promise<UploadPermit | undefined>
   /** Why the Kubo behind the IPFS proxy must not even get the uploads that pin nothing, and that would pass to it unread. */
   refusal(): ClusterError | undefined
   /** Whether the Kubo behind the IPFS proxy collects garbage, or is about to. An upload would wait there. */
   isCollecting(): boolean
-  /**
-   * Call it for an upload that pins nothing and passes to that Kubo without a permit, which it may unless {@link isCollecting}.
-   * Dispose of the result when the upload has ended.
-   */
-  beginUnpinned(): Disposable | undefined
-}
-
-export interface UploadOptions extends Abortable {
-  /** Its client may pin the blocks later, so it pauses automatic garbage collections. */
-  readonly isUnpinned?: boolean
 }
 
 /** Dispose of it when the upload has ended. */
 export interface UploadPermit extends Disposable {
   /** Counts bytes of the upload before Kubo gets them. @returns why the upload must end instead */
   count(bytes: number): ClusterError | undefined
-  /** Aborts with ClusterError `kubo_unreachable` if Kubo's disk hangs. */
+  /** Aborts with ClusterError `kubo_unreachable` if Kubo's disk hangs, or as `Lease.signal` does. */
   readonly signal: AbortSignal
 }
 

@@ -90,7 +90,7 @@ class SmallDisks {
     const { kubo, peer } = member
     await this.#world.until(() => !peer?.uploads.isCollecting(), { limitMs: copiesMs, everyMs: 500 })
     {
-      using _permit = await peer?.uploads.admit('rest', { isUnpinned: true })
+      using _lease = await peer?.uploads.lease('unpinned', {})
       kubo.add(rottingFile, null)
       for (const garbage of pool) if (shareOf(member) < 0.8 && !this.#live.includes(garbage)) kubo.add(garbage, null)
     }

@@ -5,6 +5,7 @@ import { defaultCors } from '../../proxy/http/cors.ts'
 import type { OpenServer } from '../../proxy/http/server.ts'
 import { openRestServer, type RestParts, type RestSettings } from '../../proxy/rest/server.ts'
 import type { Access, ClusterApi } from '../../src/api/cluster-api.ts'
+import type { LeaseApi } from '../../src/api/leases.ts'
 import { type LogLevel, openLog } from '../../src/runtime/log.ts'
 import { socketAddressOf, urlOf } from '../../src/text/address.ts'
 import { until } from './until.ts'
@@ -64,7 +65,7 @@ export async function openTestServer(
         admit: async () => undefined,
         refusal: () => undefined,
         isCollecting: () => false,
-        beginUnpinned: () => undefined
+        ...noLeases
       },
       failover: noOtherMembers,
       access: api.access,
@@ -89,4 +90,14 @@ export async function untilPolicyAllows(server: TestServer, origin: string): Pro
     await answer.text()
     return answer.headers.get('content-security-policy')?.includes(origin)
   })
+}
+
+/** For a server without a peer, whose Kubo never collects. */
+export const noLeases: LeaseApi = {
+  lease: async () => ({ keep() {}, markKnown() {}, signal: new AbortController().signal, [Symbol.dispose]() {} }),
+  onShownInMfs() {},
+  onManualUnpin() {},
+  onUploaded() {},
+  isUploaded: async () => false,
+  fetchWhole: async () => {}
 }

@@ -1,21 +1,27 @@
 /** Watches the space of this peer's Kubo, and collects its garbage when `gc-decision.ts` says so and nothing pauses it. */
 import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { Informer } from '../../reports/informer.ts'
-import { roomUntil } from '../../reports/member-space.ts'
+import { hasReached, roomUntil } from '../../reports/member-space.ts'
 import type { GarbageCollector } from '../../space/garbage-collector.ts'
+import type { GracePeriods } from '../../space/grace-periods.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
-import { attemptAfter, drainMsAfter, type GcAttempt, type GcClaim, hasTurn, isCollectionDue } from './gc-decision.ts'
+import { attemptAfter, drainMsAfter, type GcAttempt, type GcClaim, hasTurn, isCollectionDue, overridesAfter } from './gc-decision.ts'
+import type { GraceRetention } from './grace-retention.ts'
+import type { KeptLists } from './kept-lists.ts'
 import type { PauseWatch } from './pause-watch.ts'
 
 export interface AutoCollectorParts {
   readonly self: PeerId
   readonly collection: Pick<GarbageCollector, 'collect'>
+  readonly newRetention: (options: { readonly isNearlyFull: boolean }) => GraceRetention
+  readonly lists: Pick<KeptLists, 'release'>
+  readonly grace: Pick<GracePeriods, 'onWanted'>
   readonly pauses: Pick<PauseWatch, 'refresh' | 'isPaused' | 'isInformed' | 'onCollected'>
   readonly informer: Pick<Informer, 'refresh' | 'reportSection'>
   readonly kubo: Pick<Kubo, 'unpins'>
@@ -43,6 +49,9 @@ const poll = { minMs: 1_000, maxMs: 10_000 } as const
 const claimMs = 250
 const failureLengthMax = 500
 const paused = refused('the collection was paused')
+const interrupted = refused('the collection has given way to a client')
+/** Kubo removes a pin at once, unless another collection has its lock. */
+const releaseMs = 10_000
 
 export class AutoCollector {
   readonly wakeup = new Wakeup()
@@ -53,6 +62,7 @@ export class AutoCollector {
   #failure: string | undefined
   /** The value of `Kubo.unpins` when the last attempt began. */
   #unpinsBefore = 0
+  #suspensions = 0
 
   constructor(parts: AutoCollectorParts) {
     this.#parts = parts
@@ -68,11 +78,13 @@ export class AutoCollector {
     return this.#failure
   }
 
-  /** Call it when a pause begins. Resolves once Kubo deletes no more blocks, and never rejects. */
-  async stop(): Promise<void> {
+  /** See `Hooks.suspendAutoGc`. */
+  async suspend(): Promise<Disposable> {
     const running = this.#running
+    this.#suspensions++
     running?.abort.abort(paused)
     await running?.ended
+    return { [Symbol.dispose]: () => void this.#suspensions-- }
   }
 
   async #work(signal: AbortSignal): Promise<number | undefined> {
@@ -82,7 +94,8 @@ export class AutoCollector {
     const space = informer.reportSection
     const [copies, unpins] = [tracker.counts().pinned, kubo.unpins - this.#unpinsBefore]
     const isDue = isCollectionDue({ nowMs: clock.monotonicMs(), space, last: this.#last, copies, unpins })
-    if (!pauses.isPaused({ isDue }) && isDue && pauses.isInformed && this.#hasTurn(Number.POSITIVE_INFINITY)) await this.#claim(signal)
+    const mayBegin = !pauses.isPaused({ isDue }) && pauses.isInformed && this.#suspensions === 0
+    if (isDue && mayBegin && this.#hasTurn(Number.POSITIVE_INFINITY)) await this.#claim(signal)
     const roomBytes = roomUntil('moves stop', space) ?? 0
     return Math.min(poll.maxMs, Math.max(poll.minMs, roomBytes / fillBytesPerMs))
   }
@@ -93,7 +106,7 @@ export class AutoCollector {
   }
 
   async #claim(stop: AbortSignal): Promise<void> {
-    const { sendReport, clock } = this.#parts
+    const { lists, sendReport, clock } = this.#parts
     using abort = new AbortScope([stop])
     const ended = Promise.withResolvers<void>()
     const claimedAt = clock.wallMs()
@@ -106,6 +119,8 @@ export class AutoCollector {
       // A pause is no failure, and the collection is due again once it ends.
       if (abort.signal.reason !== paused) throw error
     } finally {
+      using limit = new AbortScope([stop], { ms: releaseMs })
+      await lists.release(limit)
       this.#running = undefined
       ended.resolve()
       sendReport()
@@ -113,40 +128,53 @@ export class AutoCollector {
   }
 
   async #attempt(abort: AbortScope): Promise<void> {
-    const { pauses, informer, kubo, clock, log } = this.#parts
+    const { pauses, informer, kubo, newRetention, clock, log } = this.#parts
     const [startMs, before, unpins] = [clock.monotonicMs(), informer.reportSection, kubo.unpins]
+    const retention = newRetention({ isNearlyFull: hasReached('nearly full', before) })
+    const { blocks, failure } = await this.#collect(retention, abort)
+    const endMs = clock.monotonicMs()
+    const tookMs = Math.round(endMs - startMs)
+    const isInterrupted = abort.signal.reason === interrupted
+    // An attempt that has removed blocks has run, even if it ends with an error.
+    const hasFailed = isInterrupted || (blocks === 0 && failure !== undefined)
+    const kept = retention.keptBlocks
+    this.#failure = hasFailed && !isInterrupted ? failure?.slice(0, failureLengthMax) : undefined
+    this.#last = attemptAfter(this.#last, { endMs, tookMs, before, space: informer.reportSection, hasFailed, hasKept: kept > 0 })
+    this.#unpinsBefore = unpins
+    if (!hasFailed) pauses.onCollected()
+    if (failure === undefined) retention.forgetGarbage()
+    log.info({ blocks, kept, tookMs, reason: failure }, hasFailed ? 'garbage not collected' : 'garbage collected')
+  }
+
+  async #collect(retention: GraceRetention, abort: AbortScope): Promise<{ blocks: number; failure?: string }> {
+    const { collection, pauses, informer, grace, clock } = this.#parts
+    const { signal } = abort
+    const drainMs = drainMsAfter(this.#last)
+    const timeouts = { uploadsMs: drainMs, fetchesMs: drainMs, overrides: overridesAfter(this.#last, informer.reportSection) }
     const stopIfPaused = (): void => {
       if (pauses.isPaused({ isDue: true })) abort.abort(paused)
     }
+    const giveWay = (): void => {
+      if (timeouts.overrides === undefined) abort.abort(interrupted)
+    }
+    using watching = new DisposableStack()
+    watching.use(clock.every(poll.minMs, stopIfPaused))
     const confirm = (): void => {
       stopIfPaused()
-      abort.signal.throwIfAborted()
+      signal.throwIfAborted()
       if (!pauses.isInformed) throw refused('a member has come or gone, and the copies are being counted')
+      watching.use(grace.onWanted(giveWay))
     }
-    using _watching = clock.every(poll.minMs, stopIfPaused)
-    const { blocks, failure } = await this.#collect({ confirm, signal: abort.signal })
-    const endMs = clock.monotonicMs()
-    const tookMs = Math.round(endMs - startMs)
-    // An attempt that has removed blocks has run, even if it ends with an error.
-    this.#failure = blocks === 0 ? failure?.slice(0, failureLengthMax) : undefined
-    this.#last = attemptAfter(this.#last, { endMs, tookMs, before, space: informer.reportSection, hasFailed: this.#failure !== undefined })
-    this.#unpinsBefore = unpins
-    if (this.#failure === undefined) pauses.onCollected()
-    log.info({ blocks, tookMs, reason: failure }, this.#failure === undefined ? 'garbage collected' : 'garbage not collected')
-  }
-
-  async #collect({ confirm, signal }: { readonly confirm: () => void } & Abortable): Promise<{ blocks: number; failure?: string }> {
-    const drainMs = drainMsAfter(this.#last)
     const result: { blocks: number; failure?: string } = { blocks: 0 }
     try {
-      const timeouts = { uploadsMs: drainMs, fetchesMs: drainMs }
-      for await (const { cid, error } of this.#parts.collection.collect({ timeouts, confirm, signal })) {
+      for await (const { cid, error } of collection.collect({ timeouts, retention, onUploadWaiting: giveWay, confirm, signal })) {
         if (cid !== null) result.blocks++
         if (error !== '') result.failure ??= error
       }
       return result
     } catch (error) {
-      signal?.throwIfAborted()
+      if (signal.reason === interrupted) return { ...result, failure: interrupted.message }
+      signal.throwIfAborted()
       if (!(error instanceof ClusterError)) throw error
       return { ...result, failure: messageOf(error) }
     }

@@ -1,29 +1,38 @@
-/** Automatic garbage collection: a member that is short of space collects by itself, unless blocks without a pin may still be needed. */
+/** Automatic garbage collection: a member that is short of space collects by itself, and keeps what a program can still count on. */
 import type { AutoGcApi } from '../../../src/api/auto-gc.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { autoGcOffSection } from '../../health/problems/space-problems.ts'
+import { holds } from '../../placement/allocator.ts'
+import { hasMode } from '../../tracker/records.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import type { Hooks } from '../../wiring/hooks.ts'
 import type { TrashFeature } from '../trash/trash-feature.ts'
+import { ArrivingPins } from './arriving-pins.ts'
 import { AutoCollector } from './auto-collector.ts'
 import { autoGcSection, blockedCollection, gcPausesOf } from './auto-gc-health.ts'
 import { AutoGcSwitch } from './auto-gc-switch.ts'
 import type { GcClaim } from './gc-decision.ts'
+import { GraceRetention, type GraceRetentionParts } from './grace-retention.ts'
+import { KeptLists } from './kept-lists.ts'
 import { pauseCalls, pauseRow, pauseTable } from './pause-table.ts'
 import { PauseWatch } from './pause-watch.ts'
-import { UnpinnedUploads } from './unpinned-uploads.ts'
 
-export function buildAutoGc(core: Core, trash: TrashFeature): Feature<AutoGcApi> & Pick<Hooks, 'beginUnpinnedUpload'> {
-  const { self, clock, log, settings, store, tasks, rows, emit } = core
+export function buildAutoGc(core: Core, trash: TrashFeature): Feature<AutoGcApi> & Pick<Hooks, 'suspendAutoGc'> {
+  const { self, clock, log, settings, store, pinset, rows, emit } = core
   const { kubo, informer, tracker } = core.ipfs
   const { time, roster } = core.peers
-  const uploads = new UnpinnedUploads({ store, tasks, nowMs: time.latestMs })
-  const pauses = new PauseWatch({ ...core, trash, uploads })
+  const pauses = new PauseWatch({ ...core, trash })
+  const arriving = new ArrivingPins(time.latestMs)
+  const lists = new KeptLists({ store, batches: kubo.batches })
+  const retentionParts = { ...factsOf(core), arriving, lists, pauses }
   const setting = new AutoGcSwitch({ kubo, onChange: () => collector.wakeup.wake() }, settings)
   const collector: AutoCollector = new AutoCollector({
     self,
     collection: core.copies.collection,
+    newRetention: options => new GraceRetention(retentionParts, options),
+    lists,
+    grace: core.admission.grace,
     pauses,
     informer,
     kubo,
@@ -37,10 +46,42 @@ export function buildAutoGc(core: Core, trash: TrashFeature): Feature<AutoGcApi>
   })
   return {
     api: pauseCalls({ rows, time, emit }),
-    beginUnpinnedUpload: () => Object.assign(uploads.begin(), { safe: collector.stop() }),
+    suspendAutoGc: () => collector.suspend(),
     health: autoGcHealth(core, { setting, collector, pauses }),
-    start: () => uploads.load(),
-    workers: [...(settings.autoGc === 'marked' ? [setting.worker] : []), ...(settings.autoGc === false ? [] : [collector.worker])]
+    async start(subscriptions) {
+      await lists.load()
+      if (settings.autoGc !== false) subscriptions.use(pinset.onChange(changes => arriving.onPins(changes)))
+    },
+    workers: [
+      lists.worker,
+      ...(settings.autoGc === 'marked' ? [setting.worker] : []),
+      ...(settings.autoGc === false ? [] : [collector.worker])
+    ]
+  }
+}
+
+function factsOf({
+  self,
+  pinset,
+  ipfs,
+  admission,
+  owners,
+  health,
+  peers
+}: Core): Omit<GraceRetentionParts, 'arriving' | 'lists' | 'pauses'> {
+  return {
+    grace: admission.grace,
+    blocks: ipfs.kubo.localBlocks,
+    partial: ipfs.tracker.partial,
+    async isPinned(cid) {
+      const record = await ipfs.records.get(cid)
+      return record !== undefined && hasMode(record, 'recursive') && (await pinset.get(cid))?.mode === 'recursive'
+    },
+    isDenied: admission.gate.isDenied,
+    hasArrived: pin => health.arrivals.of(pin) === 'arrived',
+    isOurs: pin => holds(self, pin),
+    ownerOf: pin => owners.latestPrefixOf(pin),
+    nowMs: peers.time.latestMs
   }
 }
 

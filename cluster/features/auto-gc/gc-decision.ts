@@ -2,6 +2,7 @@
 import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { hasReached, type ReportedSpace, roomUntil } from '../../reports/member-space.ts'
+import type { GcTimeouts } from '../../space/gc-guard.ts'
 import { collectingMax } from '../../space/repositories.ts'
 
 /** A member's last attempt to collect. */
@@ -41,6 +42,8 @@ const growthShareMin = 0.01
 /** A collection reads all pins, so a few unpins among very many are worth one only when space is running out. */
 const unpinShareMin = 0.01
 const afterLittle = { minMs: 60_000, maxMs: 86_400_000 } as const
+/** Blocks that were kept become garbage by themselves. */
+const afterKeeping = { minMs: 5_000, maxMs: 600_000 } as const
 const afterFailure = { minMs: 2_000, maxMs: 600_000 } as const
 const drain = { minMs: 5_000, maxMs: 600_000 } as const
 
@@ -69,16 +72,30 @@ export function drainMsAfter(last: GcAttempt | undefined): number {
   return Math.min(drain.maxMs, drain.minMs * 2 ** (last?.failures ?? 0))
 }
 
-/** @param attempt.before the space at its start */
-export function attemptAfter(
-  last: GcAttempt | undefined,
-  { before, hasFailed, ...attempt }: Pick<GcAttempt, 'endMs' | 'tookMs' | 'space'> & { before: ReportedSpace; hasFailed: boolean }
-): GcAttempt {
+/** What the next attempt does not give way to. A member with room gives way to all work, and a nearly full one does so once. */
+export function overridesAfter(last: GcAttempt | undefined, space: ReportedSpace): GcTimeouts['overrides'] {
+  if (!hasReached('nearly full', space) || (last?.failures ?? 0) === 0) return undefined
+  return drainMsAfter(last) === drain.maxMs ? 'uploads of customers' : 'fetches'
+}
+
+interface GcOutcome extends Pick<GcAttempt, 'endMs' | 'tookMs' | 'space'> {
+  /** The space at its start. */
+  readonly before: ReportedSpace
+  readonly hasFailed: boolean
+  /** Whether it has kept blocks that have no pin. */
+  readonly hasKept?: boolean
+}
+
+export function attemptAfter(last: GcAttempt | undefined, { before, hasFailed, hasKept, ...attempt }: GcOutcome): GcAttempt {
   const { backoffMs = 0, failures = 0 } = last ?? {}
   const longer = ({ minMs, maxMs }: { minMs: number; maxMs: number }) => Math.max(minMs, nextBackoff(backoffMs, maxMs))
   if (hasFailed) return { ...attempt, backoffMs: longer(afterFailure), failures: failures + 1 }
   const freedBytes = (attempt.space.freeBytes ?? 0) - (before.freeBytes ?? 0)
-  return { ...attempt, backoffMs: freedBytes >= littleShare * totalOf(before) ? 0 : longer(afterLittle), failures: 0 }
+  return {
+    ...attempt,
+    backoffMs: freedBytes >= littleShare * totalOf(before) ? 0 : longer(hasKept ? afterKeeping : afterLittle),
+    failures: 0
+  }
 }
 
 /** Whether half of the room until `moves stop` is gone. So attempts come closer together as the member nears it. */

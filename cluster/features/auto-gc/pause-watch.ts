@@ -1,17 +1,20 @@
 /** Gathers the facts from which the pauses of this member follow (`pauses.ts`). */
+import { hasReached } from '../../reports/member-space.ts'
 import { noteRows, recoveryPrefix } from '../../state/tables/notes.ts'
 import type { Core } from '../../wiring/core.ts'
 import { isContentAtRisk, massRemovalsSection } from '../trash/mass-removals.ts'
 import type { TrashFeature } from '../trash/trash-feature.ts'
+import { type Claim, mayStopCollections } from './grace-rule.ts'
 import { pauseRow, pauseTable } from './pause-table.ts'
-import { automaticPausesOf, isInForce, operatorPause, type Pause, type PauseFacts } from './pauses.ts'
-import type { UnpinnedUploads } from './unpinned-uploads.ts'
+import { automaticPausesOf, isInForce, massRemovalWaitMs, operatorPause, type Pause, type PauseFacts } from './pauses.ts'
 
 export interface PauseWatchParts
-  extends Pick<Core, 'self' | 'clock' | 'state' | 'pinset' | 'monitor' | 'agreed' | 'ipfs' | 'peers' | 'health'> {
+  extends Pick<Core, 'self' | 'clock' | 'state' | 'pinset' | 'monitor' | 'agreed' | 'ipfs' | 'peers' | 'health' | 'admission'> {
   readonly trash: Pick<TrashFeature, 'massRemovals'>
-  readonly uploads: Pick<UnpinnedUploads, 'lastMs'>
 }
+
+/** A member with room waits for an upload that has run for this long, instead of holding up other calls for it. */
+const longUploadMs = 5_000
 
 export class PauseWatch {
   readonly #parts: PauseWatchParts
@@ -19,6 +22,7 @@ export class PauseWatch {
   readonly #waitingSinceMs = new Map<string | null, number>()
   #recoveredAt: number | undefined
   #automatic: readonly Pause[] = []
+  #claims: readonly Claim[] = []
 
   constructor(parts: PauseWatchParts) {
     this.#parts = parts
@@ -27,6 +31,11 @@ export class PauseWatch {
   /** The pauses that the cluster keeps by itself, as of the last {@link isPaused}. */
   get automatic(): readonly Pause[] {
     return this.#automatic
+  }
+
+  /** The mass removals of customers that pause nothing because this member is nearly full, as of the last {@link isPaused}. */
+  get claims(): readonly Claim[] {
+    return this.#claims
   }
 
   /** Whether this peer would know of a cause for a pause. After a start, and after a member has gone, that takes some seconds. */
@@ -40,18 +49,30 @@ export class PauseWatch {
 
   /** Reads what {@link isPaused} cannot wait for. */
   async refresh(): Promise<void> {
-    for await (const { note } of noteRows(this.#parts.state)) if (note.text.startsWith(recoveryPrefix)) this.#recoveredAt = note.at
+    const { state, pinset, admission, ipfs, health } = this.#parts
+    for await (const { note } of noteRows(state)) if (note.text.startsWith(recoveryPrefix)) this.#recoveredAt = note.at
+    for (const cid of admission.grace.pinned) {
+      const pin = await pinset.get(cid)
+      if (pin && (health.arrivals.of(pin) === 'arrived' || (await ipfs.isRecorded(cid)))) admission.grace.forgetPinned(cid)
+    }
+  }
+
+  /** Whether an operator has lifted the pauses whose cause occurred at this time. */
+  isLifted(since: number): boolean {
+    const { pinset, peers } = this.#parts
+    return !isInForce({ reason: '', since, until: null }, pinset.table(pauseTable).get(pauseRow), peers.nowMs())
   }
 
   /** @param options.isDue a collection would begin, or go on, if there were no pause */
   isPaused({ isDue }: { readonly isDue: boolean }): boolean {
-    const { self, pinset, peers, health, uploads } = this.#parts
+    const { self, pinset, peers, health, ipfs } = this.#parts
+    const isNearlyFull = hasReached('nearly full', ipfs.informer.reportSection)
     const [nowMs, decision] = [peers.nowMs(), pinset.table(pauseTable).get(pauseRow)]
     const pauses = automaticPausesOf({
       self,
       problems: health.problems(),
-      massRemovals: this.#massRemovals(isDue),
-      unpinnedUploadAt: uploads.lastMs,
+      massRemovals: this.#massRemovals({ isDue, isNearlyFull }),
+      unknownUploadAt: this.#unknownUploadAt(isNearlyFull),
       recoveredAt: this.#recoveredAt
     })
     this.#automatic = pauses.filter(pause => isInForce(pause, decision, nowMs))
@@ -62,13 +83,28 @@ export class PauseWatch {
     this.#waitingSinceMs.clear()
   }
 
-  #massRemovals(isDue: boolean): PauseFacts['massRemovals'] {
-    const { clock, monitor, peers, trash } = this.#parts
+  #unknownUploadAt(isNearlyFull: boolean): number | undefined {
+    const { admission, peers } = this.#parts
+    const nowMs = peers.time.latestMs()
+    const oldest = admission.leases.running.find(({ kind }) => kind === 'unpinned')
+    if (!isNearlyFull && oldest !== undefined && nowMs - oldest.since >= longUploadMs) return nowMs
+    const causes = (['stored', 'provisional'] as const).filter(cause => mayStopCollections(cause, isNearlyFull))
+    const times = causes.flatMap(cause => admission.grace.unknownAt(cause) ?? [])
+    return times.length === 0 ? undefined : Math.max(...times)
+  }
+
+  #massRemovals({ isDue, isNearlyFull }: { readonly isDue: boolean; readonly isNearlyFull: boolean }): PauseFacts['massRemovals'] {
+    const { clock, pinset, monitor, peers, trash } = this.#parts
     const own = trash.massRemovals()
     // A peer that catches up adopts the mass removals of the others only after it has unpinned their content.
     const reported = peers.roster.peers.flatMap(({ id, isAlive }) => (isAlive && massRemovalsSection.of(monitor.of(id)?.report)) || [])
     const unknown = reported.filter(({ by, last }) => !own.some(one => one.by === by && one.last >= last))
-    const atRisk = [...own, ...unknown].filter(isContentAtRisk)
+    const all = [...own, ...unknown].filter(isContentAtRisk)
+    const ownerOf = (by: string | null): string | undefined => (isNearlyFull && pinset.tokens.byName.get(by ?? '')?.prefix) || undefined
+    const atRisk = all.filter(({ by }) => ownerOf(by) === undefined)
+    this.#claims = all
+      .filter(({ by, last }) => ownerOf(by) !== undefined && !this.isLifted(last))
+      .map(({ by, since }) => ({ owner: ownerOf(by), since: Math.max(since, peers.nowMs() - massRemovalWaitMs) }))
     const nowMs = clock.monotonicMs()
     for (const author of this.#waitingSinceMs.keys()) if (!atRisk.some(({ by }) => by === author)) this.#waitingSinceMs.delete(author)
     for (const { by } of atRisk) if (isDue && !this.#waitingSinceMs.has(by)) this.#waitingSinceMs.set(by, nowMs)

@@ -4,6 +4,7 @@
  */
 import type { ProblemCode } from '../../../src/problem-codes.ts'
 import type { PeerId, Problem } from '../../../src/types.ts'
+import { hourMs } from './grace-rule.ts'
 import type { OperatorDecision } from './pause-table.ts'
 
 export interface Pause {
@@ -20,17 +21,16 @@ export interface PauseFacts {
   readonly problems: readonly Pick<Problem, 'code' | 'since' | 'peers'>[]
   /** Those whose content is at risk. `waitedMs`: for how long its author has kept this member from a collection that was due. */
   readonly massRemovals: readonly { readonly last: number; readonly waitedMs: number }[]
-  readonly unpinnedUploadAt: number | undefined
+  /** When a call last stored blocks that the peer cannot list, or the present time while a long one runs. */
+  readonly unknownUploadAt: number | undefined
   /** The last `flotilla recover`. */
   readonly recoveredAt: number | undefined
 }
 
-const hourMs = 3_600_000
-const unpinnedUploadMs = hourMs
 /** Time to find out which pins only the lost peers knew, and to pin them again. */
 const recoveryMs = 7 * 24 * hourMs
 /** One mass removal is reported for this long. An author who keeps making them is doing routine work. */
-const massRemovalWaitMs = 24 * hourMs
+export const massRemovalWaitMs = 24 * hourMs
 /** A pause that was lifted further in the future than this was lifted by a wrong clock. */
 const clockSkewMs = 60_000
 
@@ -63,7 +63,7 @@ export function isInForce(pause: Pause, decision: OperatorDecision | undefined, 
 }
 
 /** The pauses that the cluster keeps by itself, also those that are no longer {@link isInForce}. */
-export function automaticPausesOf({ self, problems, massRemovals, unpinnedUploadAt, recoveredAt }: PauseFacts): readonly Pause[] {
+export function automaticPausesOf({ self, problems, massRemovals, unknownUploadAt, recoveredAt }: PauseFacts): readonly Pause[] {
   const ofProblems = problems.flatMap(({ code, since, peers }) => {
     const reason = clusterProblems[code] ?? (peers.includes(self) ? memberProblems[code] : undefined)
     return reason === undefined ? [] : { reason, since, until: null }
@@ -75,7 +75,7 @@ export function automaticPausesOf({ self, problems, massRemovals, unpinnedUpload
     ...ofProblems,
     ...ofRemovals,
     ...timed('the cluster was recovered from a lost majority', recoveredAt, recoveryMs),
-    ...timed('an upload or a restore has stored blocks that it may pin later', unpinnedUploadAt, unpinnedUploadMs)
+    ...timed('an upload or a restore has stored blocks that it may pin later', unknownUploadAt, hourMs)
   ]
 }
 

@@ -9,10 +9,13 @@ import { type Abortable, AbortScope, unlessAborted } from '../../../src/runtime/
 import { inParallel } from '../../../src/runtime/pool.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { contentMax, contentMs, type Finding, findContent, settleContent } from '../../copies/endpoints.ts'
+import type { Damage } from '../../kubo/copy-errors.ts'
 import { covers, type Kubo } from '../../kubo/kubo.ts'
 import type { KuboPin } from '../../kubo/kubo-pin.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import { holds } from '../../placement/allocator.ts'
+import type { GracePeriods } from '../../space/grace-periods.ts'
+import type { Leases } from '../../space/leases.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
 
@@ -21,6 +24,8 @@ export interface RestoredContentParts {
   readonly pinset: Pick<Pinset, 'get'>
   readonly kubo: Pick<Kubo, 'missing' | 'hasPin'>
   readonly tracker: Pick<Tracker, 'keep' | 'markGone' | 'recover' | 'kuboError'>
+  readonly leases: Pick<Leases, 'isHeld' | 'begin'>
+  readonly grace: Pick<GracePeriods, 'onShown'>
   /** Whether the tracker's record says that Kubo has the pin. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
   readonly members: () => readonly { readonly id: PeerId; readonly isAlive: boolean }[]
@@ -88,8 +93,8 @@ export class RestoredContent {
   }
 
   async #read(pin: KuboPin, { signal }: Abortable): Promise<Finding> {
-    const { kubo, tracker, isRecorded, readBarrier } = this.#parts
-    const damage = await kubo.missing(pin, { signal })
+    const { tracker, isRecorded, readBarrier } = this.#parts
+    const damage = await this.#missing(pin, { signal })
     if (damage === null) return 'yes'
     // Held copies are not scrubbed. Kubo lists one with missing blocks as pinned, so the tracker has to learn of the damage.
     if (await isRecorded(pin.cid)) {
@@ -97,6 +102,22 @@ export class RestoredContent {
       await unlessAborted(tracker.recover({ cid: pin.cid }), signal)
     }
     return damage.code === 'unreadable' ? 'unsure' : 'no'
+  }
+
+  /** Kubo lets a block be read until the moment in which a running collection deletes it. So blocks without a pin need a lease. */
+  async #missing(pin: KuboPin, options: Abortable): Promise<Damage | null> {
+    const { kubo, leases, grace } = this.#parts
+    if (leases.isHeld('unpinned')) {
+      // The collection can go on if it is no danger to this content, or has nothing of it to take.
+      if (await covers(kubo, pin, options)) return kubo.missing(pin, options)
+      const withoutRoot = await kubo.missing({ cid: pin.cid, mode: 'direct' }, options)
+      if (withoutRoot !== null) return withoutRoot
+    }
+    using lease = await leases.begin('unpinned', { ...options, isReading: true })
+    lease.markKnown()
+    const damage = await kubo.missing(pin, options)
+    if (damage === null) grace.onShown(pin.cid)
+    return damage
   }
 
   async #keep(cid: Cid, options: Abortable): Promise<void> {

@@ -80,12 +80,14 @@ function longestDelayMs({ settings, agreed, monitor, features }: Core): number {
   return features.parts.hooks.policy().unpinDelayMs ?? Math.max(settings.unpinDelayMs, ...delays)
 }
 
-function buildRestoredContent({ network, pinset, agreed, ipfs: { kubo, tracker, isRecorded } }: Core): RestoredContent {
+function buildRestoredContent({ network, pinset, agreed, admission, ipfs: { kubo, tracker, isRecorded } }: Core): RestoredContent {
   return new RestoredContent({
     rpc: network,
     pinset,
     kubo,
     tracker,
+    leases: admission.leases,
+    grace: admission.grace,
     isRecorded,
     readBarrier: options => agreed.consensus.readBarrier(options),
     members: () => agreed.members().map(id => ({ id, isAlive: network.isConnected(id) }))

@@ -32,7 +32,8 @@
  * | `p/swarm` | whether this peer's Kubo is in a private swarm, and with which others | admission/swarm-guard.ts |
  * | `p/tags` | the tags that the other members have last reported | reports/stored-field.ts |
  * | `p/local-content` | what only one member has, as each has last reported | reports/stored-field.ts |
- * | `p/unpinned` | when a client last stored blocks without a pin in this peer's Kubo | features/auto-gc/unpinned-uploads.ts |
+ * | `p/unpinned`, `p/unpinned/provisional` | when blocks last came to lie in this peer's Kubo without a pin | space/grace-periods.ts |
+ * | `p/kept` | the lists that Kubo has pinned for an automatic collection | features/auto-gc/kept-lists.ts |
  * | `p/marks` | since when all members mark pins that are placed by hand | features/balance/marks.ts |
  * | `k/` cid bytes | the record of what this peer's Kubo holds | tracker/records.ts |
  * | `j/f/` cid bytes | the same record again, if it has an error | tracker/records.ts |
@@ -41,6 +42,7 @@
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/v/l/` old CID, space, new CID; `j/v/s` | empty: a pin and its new version; the pins for which these rows are complete | tracker/versions/version-links.ts |
  * | `j/v/w/` cid bytes | for how long a new version has made no progress | tracker/versions/stalled-versions.ts |
+ * | `j/w/` multihash | when a client uploaded that file or folder through this member, and its CID | space/uploaded-content.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |
  * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |
  * | `~probe` | never exists: deleting it tests the disk | reports/write-watch.ts |

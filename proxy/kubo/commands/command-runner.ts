@@ -21,9 +21,11 @@ import { headerOf, type RequestHead } from '../http/head.ts'
 import type { Header } from '../http/response-writer.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
+import { addsToMfs } from '../leases/storing-commands.ts'
+import { UploadLease } from '../leases/upload-lease.ts'
 import { UploadTap } from '../pipeline/upload-tap.ts'
 import { allArguments, formOf } from './arguments.ts'
-import { type Call, invalidEncoding } from './call.ts'
+import { type Call, invalidEncoding, parseKuboFlag } from './call.ts'
 import { clusterOptionsIn } from './cluster-options.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
@@ -105,7 +107,7 @@ export class CommandRunner {
     if (waitFor === undefined) return sendText(response, 400, `flotilla-wait must be one of ${waitLevels.join(', ')}\n`, cors)
     const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
     const ForCaller = caller === undefined || caller.prefix === '' ? KuboForClient : KuboForPrefixToken
-    const { api, upstream, names, tasks, log } = this.#parts
+    const { api, uploads, upstream, names, tasks, log } = this.#parts
     const context: CallContext = {
       api: caller?.api ?? api,
       author,
@@ -113,6 +115,7 @@ export class CommandRunner {
       kubo: new ForCaller(upstream, authorization),
       mayUseKubo: caller === undefined || caller.may === 'administer',
       names,
+      onManualUnpin: cid => uploads.onManualUnpin(cid),
       resolveElsewhere: failover && ((query, outage) => failover.resolve(query, outage, limit.signal)),
       waitFor,
       keepsTrying: this.#settings.keepsTrying,
@@ -197,6 +200,7 @@ export class CommandRunner {
     context: CallContext,
     { ports, caller, checkEntry, handOver }: Client & { readonly ports: Ports; readonly handOver: (outage: ClusterError) => boolean }
   ): Promise<void> {
+    const { uploads } = this.#parts
     const { head } = exchange
     const { call } = context
     const upload = command.isForCluster?.(call) === false ? withoutPins(command.upload) : command.upload
@@ -205,11 +209,17 @@ export class CommandRunner {
     let meter: UploadMeter | undefined
     using held = new DisposableStack()
     let permit: UploadPermit | undefined
+    let lease: UploadLease | undefined
     let pin: PinOptions = {}
     try {
       if (call.name === 'add') pin = clusterOptionsIn(call.query, this.#settings.optionBytesMax)
-      const admission = { isUnpinned: upload !== command.upload, signal: context.signal }
-      if (!call.flag('only-hash', false)) permit = held.use(await this.#parts.uploads.admit('proxy', admission))
+      const admission = { prefix: caller?.prefix, signal: context.signal }
+      if (!call.flag('only-hash', false)) {
+        const boundary = typeof form === 'string' ? undefined : form.boundary
+        const stored = { command: call.name, pins: asksForPins(command, call), changesMfs: addsToMfs(call.query), boundary }
+        permit = held.use(await uploads.admit('proxy', admission))
+        lease = held.use(await UploadLease.begin(uploads, { ...stored, ...admission }))
+      }
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
       if (isFault(error, 'kubo_unreachable') && handOver(error)) return
@@ -226,7 +236,7 @@ export class CommandRunner {
         : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
     using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, { ...pin, caller }) : undefined
-    using limit = new AbortScope([context.signal, permit?.signal])
+    using limit = new AbortScope([context.signal, permit?.signal, lease?.signal])
     const fits = (bytes: number): boolean => {
       const refusal = permit?.count(bytes)
       if (refusal) limit.abort(refusal)
@@ -238,6 +248,7 @@ export class CommandRunner {
       fits,
       pin,
       tap,
+      lease,
       meter,
       archives,
       checkEntry,
@@ -267,6 +278,15 @@ export class CommandRunner {
     const wanted = call.text('flotilla-wait') ?? headerOf(head.headers, 'x-flotilla-wait')
     return wanted === undefined ? this.#settings.waitFor() : waitLevels.find(level => level === wanted)
   }
+}
+
+/** A Kubo that has the option `local-only` pins nothing with it. */
+function asksForPins(command: UploadCommand, call: Call): boolean {
+  const isLocalOnly =
+    readQuery(call.query)
+      .get('local-only')
+      ?.some(value => parseKuboFlag(value) !== false) ?? false
+  return command.isForCluster?.(call) !== false && !(call.name === 'dag/import' && isLocalOnly)
 }
 
 function meterOf(limit: UploadLimit, call: Call, { headers }: RequestHead): UploadMeter {

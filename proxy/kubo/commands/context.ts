@@ -25,6 +25,8 @@ export interface CallContext {
   /** Whether the client may see and change what is Kubo's own. Of tokens, only one that may administer can. */
   readonly mayUseKubo: boolean
   readonly names: OwnNameMatcher
+  /** See `LeaseApi.onManualUnpin`. */
+  readonly onManualUnpin: (cid: Cid) => void
   /** Runs `dag/resolve` on another member. @throws `outage` if none can */
   readonly resolveElsewhere?: ((query: URLSearchParams, outage: ClusterError) => Promise<unknown>) | undefined
   readonly waitFor: ProxyWaitLevel

@@ -19,6 +19,7 @@ import type { Exchange } from '../http/connection.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
 import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
+import type { UploadLease } from '../leases/upload-lease.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
@@ -41,6 +42,7 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry' | '
   readonly meter: UploadMeter | undefined
   readonly archives: ArchiveForm | undefined
   readonly tap: UploadTap | undefined
+  readonly lease: UploadLease | undefined
   /** Whether the disk has room for further bytes. If not, `signal` has aborted. */
   readonly fits: (bytes: number) => boolean
   /** How long Kubo may wait for a block that an archive lacks. */
@@ -53,12 +55,13 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry' | '
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
   const uploadBegan = Date.now()
-  const { upstream, exchange, signal, abandoned, call, meter, archives } = parts
+  const { upstream, exchange, signal, abandoned, call, meter, archives, lease } = parts
   const watchImport = () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives))
   const sent = meter || archives ? sendInChunks(parts, watchImport) : sendBody(parts)
   /** Roots that Kubo pins, and that the cluster has not taken over. */
   const roots = new Set<Cid>()
   const onLine = (line: string) => {
+    lease?.onLine(line)
     if (!releasesRoots(upload, parts)) return
     const cid = upload.rootOf(JSON.parse(line), call, sent.firstPart)
     if (cid !== undefined) roots.add(cid)
@@ -72,7 +75,7 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
     sent.cutOff?.()
     return sent.isWhole || sent.cutOff !== undefined
   }
-  const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine })
+  const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine, onSucceeded: () => lease?.onStored() })
   try {
     await sendAnswer(upload, { ...parts, uploadBegan, isUnchecked: upload.isUnchecked, onRoot, leavesPinsToKubo }, answer, sent)
   } finally {
@@ -136,13 +139,16 @@ interface SentBody {
 }
 
 /** Streams the body. Once Kubo has closed the connection, the rest is discarded. */
-function sendBody({ exchange, upstream, head, tap, fits }: ForwardParts): SentBody {
+function sendBody({ exchange, upstream, head, tap, lease, fits }: ForwardParts): SentBody {
   const sent = { firstPart: new FirstPart(), isWhole: false }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
   upstream.on('close', () => exchange.resumeBody())
   exchange.consumeBody({
-    ...(tap && { content: bytes => tap.read(bytes) }),
+    content: bytes => {
+      tap?.read(bytes)
+      lease?.read(bytes)
+    },
     raw: bytes => {
       sent.firstPart.read(bytes)
       return upstream.destroyed || !fits(bytes.length) || upstream.write(bytes)
@@ -156,7 +162,7 @@ function sendBody({ exchange, upstream, head, tap, fits }: ForwardParts): SentBo
 }
 
 /** As {@link sendBody}, in chunks of its own, so that it decides where and how the body ends. */
-function sendInChunks({ exchange, upstream, head, meter, archives, tap, fits }: ForwardParts, onEnd: () => void): SentBody {
+function sendInChunks({ exchange, upstream, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
   let hasEnded = false
   const end = (isWhole: boolean) => {
     if (hasEnded) return
@@ -178,6 +184,7 @@ function sendInChunks({ exchange, upstream, head, meter, archives, tap, fits }: 
       sent.firstPart.read(bytes)
       upstream.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from('\r\n')]))
       tap?.read(bytes)
+      lease?.read(bytes)
     },
     raw: () => hasEnded || !upstream.writableNeedDrain,
     end: isWhole => {

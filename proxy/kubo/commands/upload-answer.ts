@@ -22,6 +22,8 @@ interface UploadAnswerParts {
   readonly endBody: () => boolean
   /** Gets every line as it arrives, also after the call was given up. */
   readonly onLine: (line: string) => void
+  /** Called as soon as the answer has ended without an error, however many of its lines still wait. */
+  readonly onSucceeded: () => void
 }
 
 /** Reads Kubo's response with backpressure. */
@@ -45,7 +47,7 @@ export class UploadAnswer implements Disposable {
   /** Why the connection or the call ended early. */
   error: unknown
 
-  constructor({ upstream, response, signal, endBody, onLine }: UploadAnswerParts) {
+  constructor({ upstream, response, signal, endBody, onLine, onSucceeded }: UploadAnswerParts) {
     this.#upstream = upstream
     this.#endBody = endBody
     this.#onLine = onLine
@@ -60,6 +62,7 @@ export class UploadAnswer implements Disposable {
       end: trailers => {
         this.#trailers = trailers
         this.isWhole = !this.#isAbandoned
+        if (this.isClean && !this.#isRefusal) onSucceeded()
         this.#end()
         this.#ended.resolve()
       }

@@ -1,6 +1,7 @@
 /** Has the proxy of another member answer a call that this peer's Kubo cannot, or would have to fetch the content for. */
 import type { Duplex } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
+import type { LeaseApi } from '../../../src/api/leases.ts'
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { rootCidOf } from '../../../src/api/read-permits.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
@@ -18,6 +19,7 @@ import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import type { Header, ResponseWriter } from '../http/response-writer.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
 import { jsonOf, kuboFailure } from '../http/upstream.ts'
+import { NamedCids } from '../leases/named-cids.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
 import type { KuboProfile } from './kubo-profile.ts'
 import { MemberConnections, memberConnection } from './member-connections.ts'
@@ -27,6 +29,7 @@ import type { ReplayableExchange } from './replayable-exchange.ts'
 
 interface MemberRelayParts {
   readonly cluster: FailoverApi
+  readonly uploads: Pick<LeaseApi, 'onUploaded'>
   readonly profile: Pick<KuboProfile, 'imports' | 'allows'>
   readonly log: Log
 }
@@ -98,7 +101,7 @@ export class MemberRelay implements Disposable {
   }
 
   async #relay(exchange: ReplayableExchange, client: FailoverClient, outage: ClusterError): Promise<void> {
-    const { cluster, profile } = this.#parts
+    const { cluster, uploads, profile } = this.#parts
     const { head, response, signal } = exchange
     const call = relayableCall(head)
     if (call === undefined || !profile.allows(call.command)) throw outage
@@ -108,7 +111,11 @@ export class MemberRelay implements Disposable {
     if (members.length === 0) throw outage
     using answer = await this.#askInTurn(members, this.#requestOf(exchange, call, client), outage)
     beginResponse(response, await answer.head(), cors)
-    for await (const bytes of answer.content()) if (!response.writeBytes(bytes)) await response.drained()
+    const uploaded = call.isUpload ? new NamedCids(cid => uploads.onUploaded(cid)) : undefined
+    for await (const bytes of answer.content()) {
+      uploaded?.read(bytes)
+      if (!response.writeBytes(bytes)) await response.drained()
+    }
     // The client's next call may be `pin/ls`, which this peer answers. The pins are agreed, whether or not this succeeds.
     if (call.isUpload) await cluster.readBarrier({ signal: deadline(barrierMs, signal) }).catch(() => {})
     endResponse(response, answer.trailers)

@@ -13,7 +13,14 @@ export interface PassPermit extends Disposable {
   readonly signal?: AbortSignal
   /** Called whenever the response has to wait for the client. */
   readonly onBackpressure?: () => void
+  /** Gets the body of the response, without its framing. The bytes are valid only during the call. */
+  readonly onContent?: (bytes: Buffer) => void
+  /** Called when the response is complete. */
+  readonly onAnswered?: (outcome: Outcome) => void
 }
+
+/** `refused`: Kubo has not begun the command. */
+export type Outcome = 'succeeded' | 'failed' | 'refused'
 
 interface PassThroughParts {
   readonly client: Socket
@@ -41,6 +48,7 @@ export class PassThrough {
   readonly #permits = new Map<number, PassPermit>()
   #sentCount = 0
   #answeredCount = 0
+  #outcome: Outcome = 'succeeded'
   #isOver = false
   #isUnanswered = false
   /** Calls of {@link checkForStall} since Kubo last sent a byte. */
@@ -61,7 +69,16 @@ export class PassThrough {
     const upstream = connect(this.#readBuffers.onread)
     this.#upstream = upstream
     this.#toKubo = new SentBuffers(upstream)
-    this.#responses = new ResponseParser({ forward: bytes => this.#forward(bytes), failed: this.#onFailed, end: () => this.#answered() })
+    this.#responses = new ResponseParser({
+      forward: bytes => this.#forward(bytes),
+      head: ({ status }) => (this.#outcome = status >= 300 && status < 500 ? 'refused' : 'succeeded'),
+      content: bytes => this.#permits.get(this.#answeredCount)?.onContent?.(bytes),
+      failed: request => {
+        this.#outcome = 'failed'
+        this.#onFailed(request)
+      },
+      end: () => this.#answered()
+    })
     const end = (error: Error | null) => {
       if (this.#isOver) return
       this.#isOver = true
@@ -140,7 +157,9 @@ export class PassThrough {
   }
 
   #answered(): void {
-    this.#permits.get(this.#answeredCount)?.[Symbol.dispose]()
+    const permit = this.#permits.get(this.#answeredCount)
+    permit?.onAnswered?.(this.#outcome)
+    permit?.[Symbol.dispose]()
     this.#permits.delete(this.#answeredCount++)
   }
 

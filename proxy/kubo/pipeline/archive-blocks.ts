@@ -1,13 +1,10 @@
 /** Finds the blocks in a CAR file of version 1 or 2 as it passes. */
-import { partsOf } from '../../../src/blocks/cids.ts'
-import { blockOfSection, SectionReader } from '../../../src/blocks/sections.ts'
+import { blockOfSection, framed, SectionReader } from '../../../src/blocks/sections.ts'
 import type { Block } from '../../../src/blocks/types.ts'
-import { flawOf } from '../../../src/blocks/verify.ts'
 import { isFault } from '../../../src/errors.ts'
 import { blockBuffer, recycle } from '../../../src/runtime/chunks.ts'
-import { dataRangeOf, v2HeaderBytes } from '../archives/archive-roots.ts'
-
-const sha256Code = 0x12
+import type { Cid } from '../../../src/types.ts'
+import { archiveRoots, dataRangeOf, v2HeaderBytes } from '../archives/archive-roots.ts'
 
 export class ArchiveBlocks {
   readonly #sections = new SectionReader(blockBuffer)
@@ -15,10 +12,21 @@ export class ArchiveBlocks {
   #data: ReturnType<typeof dataRangeOf> | undefined
   #hasHeader = false
   #isMalformed = false
+  #roots: readonly Cid[] | undefined
+
+  /** `undefined` unless the header has passed, and can be read. */
+  get roots(): readonly Cid[] | undefined {
+    return this.#roots
+  }
+
+  /** Whether the blocks from some point on were not found. */
+  get isMalformed(): boolean {
+    return this.#isMalformed
+  }
 
   /**
    * @param offset of the bytes in the file
-   * @param onBlock gets the intact blocks, with bytes that are valid only during the call. Without it, no block is hashed
+   * @param onBlock gets the blocks, not verified, with bytes that are valid only during the call
    */
   read(bytes: Buffer, offset: number, onBlock: ((block: Block) => void) | undefined): void {
     if (this.#data === undefined) {
@@ -31,9 +39,8 @@ export class ArchiveBlocks {
     const data = bytes.subarray(Math.max(0, this.#data.start - offset), Math.max(0, this.#data.end - offset))
     try {
       for (const section of this.#sections.push(data)) {
-        const block = this.#hasHeader && onBlock ? blockOfSection(section) : undefined
-        // Most other hash functions run in JavaScript, which would hold up consensus.
-        if (block && partsOf(block.cid).hash === sha256Code && flawOf(block) === undefined) onBlock?.(block)
+        if (this.#hasHeader) onBlock?.(blockOfSection(section))
+        else this.#roots = archiveRoots(Buffer.from(framed(section)))
         this.#hasHeader = true
         recycle(section)
       }

@@ -1,6 +1,8 @@
 /** Reads an upload on its way to Kubo, and gives its blocks to a pipeline once it proves to be large. It never changes or slows the upload. */
 import type { PlannedPin, UploadApi, UploadPipeline } from '../../../src/api/upload-pipeline.ts'
+import { partsOf } from '../../../src/blocks/cids.ts'
 import type { Block } from '../../../src/blocks/types.ts'
+import { flawOf } from '../../../src/blocks/verify.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -23,6 +25,7 @@ export interface TappedUpload extends PlannedPin {
 
 /** The blocks before this are left to `pin/add`, so that a small upload costs no hashing and no call. */
 const largeBytes = 2 << 20
+const sha256Code = 0x12
 const headLengthMax = 8_192
 const settingsTimeoutMs = 5_000
 
@@ -31,6 +34,10 @@ export class UploadTap implements Disposable {
   readonly #upload: TappedUpload
   readonly #form: FormParts
   readonly #add = (block: Block) => this.#pipeline?.add(block)
+  /** Most other hash functions run in JavaScript, which would hold up consensus. */
+  readonly #addIfIntact = (block: Block): void => {
+    if (partsOf(block.cid).hash === sha256Code && flawOf(block) === undefined) this.#add(block)
+  }
   #bytes = 0
   #isReading = true
   #pipeline: UploadPipeline | undefined
@@ -97,7 +104,7 @@ export class UploadTap implements Disposable {
   #readContent(bytes: Buffer): void {
     if (this.#file === undefined) return
     const { offset, archive } = this.#file
-    archive?.read(bytes, offset, this.#pipeline && this.#add)
+    archive?.read(bytes, offset, this.#pipeline && this.#addIfIntact)
     this.#leaves?.read(bytes, offset)
     this.#file.offset += bytes.length
   }

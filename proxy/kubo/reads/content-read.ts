@@ -12,6 +12,8 @@ export interface ContentRead {
   readonly isForAnyKubo: boolean
   /** With the option `offline`, Kubo fetches nothing but the folders on the way to a path. */
   readonly canBeOffline: boolean
+  /** The client has forbidden Kubo to fetch. */
+  readonly isOffline: boolean
 }
 
 const forAnyKubo = ['cat', 'get', 'ls', 'block/get', 'dag/get', 'dag/export', 'dag/stat', 'dag/resolve', 'resolve']
@@ -38,7 +40,7 @@ export function contentReadOf(head: RequestHead, path: string): ContentRead | un
   const isOffline = [...offlineOptions, 'local-only'].some(option => query.get(option)?.some(value => parseKuboFlag(value) !== false))
   const fetchesOnlyFolders = (isOffline && canBeOffline) || command.endsWith('resolve')
   if (fetchesOnlyFolders && paths.length > 0 && paths.every(isRoot)) return undefined
-  return { command, paths, isForAnyKubo: forAnyKubo.includes(command) && !isOffline, canBeOffline }
+  return { command, paths, isForAnyKubo: forAnyKubo.includes(command) && !isOffline, canBeOffline, isOffline }
 }
 
 function isRoot(path: string): boolean {

@@ -63,8 +63,11 @@ function world({
         }
         return new DisposableStack()
       },
+      holdLeases: () => new DisposableStack(),
+      requireNoLease: async () => {},
       admit: async () => new DisposableStack()
     },
+    suspendAutomatic: async () => new DisposableStack(),
     spareBlock: { is: () => false, removeIfDiskIsFull: async () => {}, renew() {} },
     informer: { refresh: async () => {} },
     clock: {

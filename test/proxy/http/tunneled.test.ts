@@ -12,7 +12,7 @@ import { certificates } from '../../support/certificates.ts'
 import { testCid } from '../../support/cids.ts'
 import { silent } from '../../support/network.ts'
 import { watchFollows } from '../../support/overrides.ts'
-import { noOtherMembers, restSettings } from '../../support/rest.ts'
+import { noLeases, noOtherMembers, restSettings } from '../../support/rest.ts'
 import { type TestCluster, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
@@ -26,7 +26,7 @@ async function open(api: TestCluster, settings: Settings = {}) {
         admit: async () => undefined,
         refusal: () => undefined,
         isCollecting: () => false,
-        beginUnpinned: () => undefined,
+        ...noLeases,
         openPipeline: async () => undefined
       },
       api,

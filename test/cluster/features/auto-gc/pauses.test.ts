@@ -7,7 +7,7 @@ const dayMs = 86_400_000
 const [self, other] = ['self', 'other'] as [PeerId, PeerId]
 
 function pausesOf(facts: Partial<PauseFacts>) {
-  return automaticPausesOf({ self, problems: [], massRemovals: [], unpinnedUploadAt: undefined, recoveredAt: undefined, ...facts })
+  return automaticPausesOf({ self, problems: [], massRemovals: [], unknownUploadAt: undefined, recoveredAt: undefined, ...facts })
 }
 
 test('lost pins pause all members, and lost or unreadable copies the member that has them', () => {

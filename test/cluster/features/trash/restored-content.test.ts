@@ -7,6 +7,7 @@ import { testCid } from '../../../support/cids.ts'
 import { MemoryNetwork } from '../../../support/memory-rpc.ts'
 import { peerId } from '../../../support/newcomer.ts'
 import { examplePin } from '../../../support/pins.ts'
+import { noLeases } from '../../../support/rest.ts'
 
 const ids = [1, 2].map(peerId)
 const [gone, kept] = [testCid('gone'), testCid('kept')]
@@ -35,6 +36,8 @@ function twoPeers() {
         keep: () => assert.fail(),
         recover: () => assert.fail()
       },
+      leases: { isHeld: () => false, begin: noLeases.lease },
+      grace: { onShown() {} },
       isRecorded: async () => false,
       members: () => members,
       async readBarrier() {

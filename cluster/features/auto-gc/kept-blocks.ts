@@ -1,0 +1,85 @@
+/** Gathers the blocks that one collection keeps: it walks their DAGs as far as Kubo has them, and passes them to `kept-lists.ts`. */
+import { blockCid, inlineBytes, isRaw, rawCid } from '../../../src/blocks/cids.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { Recent } from '../../../src/runtime/recent.ts'
+import type { Cid } from '../../../src/types.ts'
+import type { LocalBlocks } from '../../kubo/local-blocks.ts'
+import type { KeptLists } from './kept-lists.ts'
+
+export interface KeptBlocksParts {
+  readonly blocks: Pick<LocalBlocks, 'node' | 'walk' | 'stat'>
+  readonly lists: Pick<KeptLists, 'pin'>
+  /** Whether the CID has a pin, and Kubo a recursive copy. If the pin is removed afterwards, the next pass walks that copy. */
+  readonly isPinned: (cid: Cid) => Promise<boolean>
+  readonly isDenied: (cid: Cid) => boolean
+}
+
+/** The nodes that walks have entered. Walks that share it leave out what an earlier one has seen. */
+export type Visited = Recent<Cid, true>
+
+/** Such a list is under 1 MiB, also with digests of 64 bytes. */
+const listMax = 10_000
+const visitedMax = 200_000
+const readsAtOnce = 8
+
+export class KeptBlocks {
+  readonly #parts: KeptBlocksParts
+  #unlisted = new Set<Cid>()
+  #listed = 0
+
+  constructor(parts: KeptBlocksParts) {
+    this.#parts = parts
+  }
+
+  /** About how many there are. */
+  get count(): number {
+    return this.#listed + this.#unlisted.size
+  }
+
+  /** Keeps this one block. */
+  async add(cid: Cid, options: Abortable): Promise<void> {
+    const { blocks, isDenied } = this.#parts
+    if (inlineBytes(cid) !== undefined || isDenied(cid)) return
+    const raw = rawCid(cid)
+    // A pinned link with a hash that Kubo does not allow would fail every collection. Kubo has no such block.
+    if (!raw.startsWith('bafkrei') && 'fault' in (await blocks.stat(raw, options))) return
+    if (this.#unlisted.add(raw).size >= listMax) await this.flush(options)
+  }
+
+  /** Keeps `root` and the blocks below it. */
+  async addBelow(root: Cid, visited: Visited, options: Abortable): Promise<void> {
+    const waiting = [root]
+    while (waiting.length > 0) {
+      options.signal?.throwIfAborted()
+      const linked = await Promise.all(waiting.splice(-readsAtOnce).map(cid => this.#enter(cid, visited, options)))
+      for (const link of linked.flat()) waiting.push(link)
+    }
+  }
+
+  /** Has Kubo pin the blocks that are in no list yet. */
+  async flush(options: Abortable): Promise<void> {
+    const blocks = [...this.#unlisted]
+    this.#unlisted = new Set()
+    this.#listed += blocks.length
+    if (blocks.length > 0) await this.#parts.lists.pin(blocks, options)
+  }
+
+  /** @returns the links that still have to be entered */
+  async #enter(cid: Cid, visited: Visited, options: Abortable): Promise<readonly Cid[]> {
+    const { blocks, isPinned } = this.#parts
+    const name = blockCid(cid)
+    if (visited.get(name)) return []
+    visited.set(name, true)
+    await this.add(name, options)
+    if (isRaw(name) || (await isPinned(cid))) return []
+    const { links, isFile } = await blocks.node(name, options)
+    if (!isFile || links.every(isRaw)) return links
+    // Each leaf would be a call that sends all its bytes. Kubo reads them by itself instead.
+    for await (const below of blocks.walk(name, options)) await this.add(below, options)
+    return []
+  }
+}
+
+export function newVisited(): Visited {
+  return new Recent(visitedMax)
+}
