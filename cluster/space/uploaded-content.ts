@@ -2,14 +2,13 @@
  * Remembers what clients have uploaded and pinned through this member. With one Kubo, such content is whole when the client links it into
  * MFS, which fetches only the root. Here the upload may have gone to another member, or the pin to other holders, so it is fetched first.
  */
-import { rootCidOf } from '../../src/api/read-permits.ts'
+import { type ReadPermit, rootCidOf } from '../../src/api/read-permits.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import { multihashOf, parseCid } from '../../src/text/codec.ts'
 import type { Cid, IpfsPath } from '../../src/types.ts'
-import type { ReadPermits } from '../admission/read-permits.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { key, prefixRange } from '../state/store/keys.ts'
@@ -20,7 +19,7 @@ export interface UploadedContentParts {
   readonly pinset: Pick<Pinset, 'get'>
   /** The one behind the IPFS proxy. */
   readonly kubo: Pick<Kubo, 'hasPin' | 'resolve' | 'complete'>
-  readonly reads: Pick<ReadPermits, 'admit'>
+  readonly reads: { admit(paths: readonly string[]): Promise<ReadPermit | undefined> }
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'wallMs'>
 }

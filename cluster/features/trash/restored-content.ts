@@ -1,6 +1,7 @@
 /**
  * Finds out whether the Kubos still have the content of restored pins, with or without a pin, and acts on it. Content that only a Kubo
- * outside the holders has is pinned there until the holders have it. Pins whose content is gone count as lost, not as new.
+ * outside the holders has is pinned there until the holders have it. Pins whose content is gone count as lost, not as new, unless a
+ * customer has restored them: a lost pin stops the automatic garbage collections of all members.
  */
 
 import type { ContentState } from '../../../src/api/trash.ts'
@@ -33,6 +34,10 @@ export interface RestoredContentParts {
   readonly readBarrier: (options: Abortable) => Promise<void>
 }
 
+export interface LookupOptions extends Abortable {
+  readonly isOfCustomer?: boolean
+}
+
 /** Time limit for one pin, so that a few large ones do not use up the time of the batch. */
 const pinMs = 5_000
 /** Concurrent calls to Kubo for one request. */
@@ -62,13 +67,13 @@ export class RestoredContent {
   }
 
   /** One result for each pin. A member that does not answer, or a pin that is too large to be read in time, can make it `unknown`. */
-  async of(pins: readonly KuboPin[], options: Abortable = {}): Promise<readonly ContentState[]> {
+  async of(pins: readonly KuboPin[], options: LookupOptions = {}): Promise<readonly ContentState[]> {
     const states: ContentState[] = []
     for await (const batch of batches(pins, contentMax)) states.push(...(await this.#ofBatch(batch, options)))
     return states
   }
 
-  async #ofBatch(pins: readonly KuboPin[], { signal }: Abortable): Promise<readonly ContentState[]> {
+  async #ofBatch(pins: readonly KuboPin[], { isOfCustomer, signal }: LookupOptions): Promise<readonly ContentState[]> {
     const { rpc, pinset, members } = this.#parts
     const options = { signal, fallback: () => undefined }
     const peers = await Promise.all(
@@ -84,7 +89,7 @@ export class RestoredContent {
       if (having.length > 0) return 'present'
       // The blocks of a sharded pin are spread over the Kubos.
       if ((pin && pin.type !== 'pin') || !peers.every(({ findings }) => findings[at] === 'no')) return 'unknown'
-      for (const { id, gone } of peers) if (pin && holds(id, pin)) gone.push(pin.cid)
+      for (const { id, gone } of peers) if (pin && holds(id, pin) && !isOfCustomer) gone.push(pin.cid)
       return 'gone'
     })
     const concerned = peers.filter(({ kept, gone }) => kept.length + gone.length > 0)

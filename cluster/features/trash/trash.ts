@@ -19,6 +19,7 @@ import { encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { keyText } from '../../state/store/keys.ts'
 import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../../state/tables/trash.ts'
+import type { LookupOptions } from './restored-content.ts'
 
 export interface TrashParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
@@ -27,7 +28,7 @@ export interface TrashParts {
   readonly changes: Pick<BulkChanges, 'run'>
   readonly owners: Pick<Owners, 'described' | 'isUnder'>
   /** Asks the Kubos of all members, without fetching anything. One result for each pin. */
-  readonly contentOf: (pins: readonly Pick<Pin, 'cid' | 'mode'>[], options: Abortable) => Promise<readonly ContentState[]>
+  readonly contentOf: (pins: readonly Pick<Pin, 'cid' | 'mode'>[], options: LookupOptions) => Promise<readonly ContentState[]>
   readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   readonly isLeader: () => boolean
   /** Cluster time; `null` if it is unknown. */
@@ -108,7 +109,7 @@ export class Trash {
         const done = batch.filter(({ outcome }) => outcome.isDone).map(({ item }) => item)
         const contents = await contentOf(
           done.map(({ pin }) => pin),
-          { signal }
+          { isOfCustomer: scope !== undefined && options.owner === undefined, signal }
         )
         const contentByItem = new Map(done.map((item, at) => [item, contents[at] ?? 'unknown']))
         for (const { item, outcome } of batch) {
