@@ -201,6 +201,7 @@ export class Changes {
     const { mirror, slots, onFull } = this.#parts
     const { changes } = group
     const { metadata } = mirror
+    slot.beginTransaction()
     const transaction = this.#transactionOf(slot, group)
     for (let mayBeApplied = false; ; ) {
       let isSent = false
@@ -237,10 +238,7 @@ export class Changes {
         if (this.#stopping.signal.aborted) return false
         if (isSent && !(error instanceof EtcdError && error.isRefusal)) mayBeApplied = true
         for (const change of changes) change.isSent = mayBeApplied
-        if (error instanceof EtcdError && error.isFull && !mayBeApplied) {
-          await this.#whileFull(group)
-          return true
-        }
+        if (error instanceof EtcdError && error.isFull) return this.#settleWhileFull(slot, group)
         const end = this.#endAfterError(group, error, { mayBeApplied })
         if (end !== undefined) return end.isSlotUsable
         await this.#pause()
@@ -328,6 +326,35 @@ export class Changes {
         for (const change of changes) change.reject(unknown(error))
       }
     )
+  }
+
+  /**
+   * etcd may apply a transaction and then report that it is full. It would refuse the same one again, so the slot has to tell the outcome.
+   *
+   * @returns whether the slot can be used again
+   */
+  async #settleWhileFull(slot: Slot, group: Group): Promise<boolean> {
+    const { slots, onFull } = this.#parts
+    onFull(true)
+    while (group.changes.some(({ isSettled }) => !isSettled)) {
+      const settled = await slots.settle(slot, { signal: this.#stopping.signal }).catch(() => undefined)
+      switch (settled?.outcome) {
+        case 'applied':
+          slot.advance('applied')
+          this.#agreed(group, settled.revision)
+          return true
+        case 'fenced':
+          for (const change of group.changes) change.isSent = false
+          await this.#whileFull(group)
+          return false
+        case 'lost':
+          this.#failWithLostSlots(group, { mayBeApplied: true })
+          return false
+        default:
+          await this.#pause()
+      }
+    }
+    return false
   }
 
   /** While etcd is full, it takes transactions that only delete. Each change goes alone. */

@@ -9,7 +9,7 @@ import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 
 import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Endpoints } from './endpoints.ts'
-import { codes, EtcdError } from './etcd-error.ts'
+import { EtcdError, isRefusal } from './etcd-error.ts'
 import { GrpcFrames, grpcFrame } from './frames.ts'
 import { loginRequest, readLogin } from './messages.ts'
 import type { EtcdSettings } from './settings.ts'
@@ -206,7 +206,7 @@ export class EtcdConnection implements Disposable {
         signal?.removeEventListener('abort', stop)
         if (status === '0') return resolve()
         if (status !== undefined) {
-          const error = new EtcdError(message, { code: Number(status), isRefusal: isRefusal(Number(status), message), endpoint })
+          const error = new EtcdError(message, { code: Number(status), isRefusal: isRefusal(message), endpoint })
           if (error.isMemberSpecific) {
             this.#drain(session)
             this.#endpoints.failOver(session.attempt)
@@ -352,12 +352,6 @@ function hasExpired(pem: Buffer): boolean {
     // TLS says what is wrong with it.
     return false
   }
-}
-
-/** Whether the call was certainly not carried out. With CANCELLED (1), UNKNOWN (2), INTERNAL (13) and timeouts, it may have been. */
-function isRefusal(code: number, message: string): boolean {
-  if (code === codes.unavailable) return /no leader|not capable|unhealthy|for learner/.test(message)
-  return code !== codes.timeout && code !== 1 && code !== 2 && code !== 13
 }
 
 function decoded(message: string): string {

@@ -53,7 +53,7 @@ export class Connectivity {
 
   /** @param error of the last read of the head, or `null` */
   noteRead(error: unknown): void {
-    const isSilent = error !== null && !(error instanceof EtcdError && error.isRefusal)
+    const isSilent = error !== null && !(error instanceof EtcdError && error.isAnswer)
     const nowMs = this.#clock.monotonicMs()
     this.#cutOffSinceMs = isSilent ? (this.#cutOffSinceMs ?? nowMs) : null
     this.#failingSinceMs = error === null ? null : (this.#failingSinceMs ?? nowMs)
@@ -100,7 +100,7 @@ export class Connectivity {
     if (error !== null) {
       const why = error instanceof WatchGapError ? `${error.message}, so this peer asks again` : explainFailure(error, this.#settings)
       const isBrief = this.#clock.monotonicMs() - (this.#failingSinceMs ?? Number.POSITIVE_INFINITY) < electionMs
-      const isTransient = error instanceof WatchGapError || (error instanceof EtcdError && error.isRefusal && isBrief)
+      const isTransient = error instanceof WatchGapError || (error instanceof EtcdError && error.isAnswer && isBrief)
       return { what: 'etcd cannot be used', until: 'etcd can be used', why, isTransient, missing: [] }
     }
     const why = receivedBytes === undefined ? 'it has just started' : `${formatSize(receivedBytes)} so far`

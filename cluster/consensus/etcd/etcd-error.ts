@@ -4,6 +4,8 @@ import type { EtcdSettings } from './settings.ts'
 
 /** Codes of gRPC. @see https://grpc.io/docs/guides/status-codes/ */
 export const codes = {
+  canceled: 1,
+  unknown: 2,
   invalid: 3,
   timeout: 4,
   notFound: 5,
@@ -11,15 +13,19 @@ export const codes = {
   exhausted: 8,
   precondition: 9,
   outOfRange: 11,
+  internal: 13,
   unavailable: 14,
   unauthenticated: 16
 } as const
+
+/** gRPC and proxies also give these codes to a call that etcd has not answered. */
+const silentCodes: readonly number[] = [codes.canceled, codes.unknown, codes.timeout, codes.internal, codes.unavailable]
 
 /** What etcd answered, or why there is no answer. */
 export class EtcdError extends Error {
   override readonly name = 'EtcdError'
   readonly code: number
-  /** The answer came from etcd: the call was not carried out. Otherwise that is not known. */
+  /** The call was certainly not carried out: see {@link isRefusal}. Otherwise that is not known. */
   readonly isRefusal: boolean
   readonly endpoint: string
 
@@ -31,7 +37,12 @@ export class EtcdError extends Error {
     this.endpoint = endpoint
   }
 
-  /** The quota of etcd is used up: it takes deletions only. */
+  /** A member of etcd was reached, and has not run out of time. That says nothing about whether the call was carried out. */
+  get isAnswer(): boolean {
+    return this.isRefusal || !silentCodes.includes(this.code)
+  }
+
+  /** The quota of etcd is used up: it takes deletions only. The transaction that got this error may have been carried out. */
   get isFull(): boolean {
     return this.code === codes.exhausted && /space exceeded/.test(this.message)
   }
@@ -65,6 +76,35 @@ export class EtcdError extends Error {
   get isTokenExpired(): boolean {
     return (this.code === codes.unauthenticated && /token/.test(this.message)) || /auth store is old/.test(this.message)
   }
+}
+
+/**
+ * The errors that etcd 3.4 to 3.6 return only before they write anything of a transaction, by their place in `server/etcdserver`. They are
+ * matched by their text, because codes are shared by errors of both kinds, and differ between versions.
+ *
+ * "database space exceeded" is not among them: `quotaApplierV3` applies the transaction, and then returns that error.
+ */
+const refusals: ReadonlySet<string> = new Set(
+  [
+    // `newUnaryInterceptor` returns these before it calls the handler.
+    ...['not capable', 'rpc not supported for learner', 'no leader'],
+    // `checkTxnRequest` validates the request.
+    ...['key is not provided', 'too many operations in txn request', 'duplicate key given in txn request'],
+    // `processInternalRaftRequestOnce` returns these before it proposes.
+    ...['too many requests', 'request is too large', 'invalid auth token'],
+    // A call whose login fails is not sent.
+    'authentication failed, invalid user ID or password',
+    // `authApplierV3` and `applierV3Corrupt` return these instead of applying.
+    ...['permission denied', 'user name is empty', 'revision of auth store is old', 'corrupt cluster'],
+    // The applier checks all steps before it runs the first.
+    ...['requested lease not found', 'mvcc: required revision has been compacted', 'mvcc: required revision is a future revision']
+  ].map(text => `etcdserver: ${text}`)
+)
+
+/** Whether an error with this message proves that nothing was written. After any other, also one of a later version, the outcome is unknown. */
+export function isRefusal(message: string): boolean {
+  // The gRPC server drops an oversized request before etcd sees it.
+  return refusals.has(message) || message.startsWith('grpc: received message larger than max')
 }
 
 /** Messages for which etcd and TLS have no codes of their own, with what they mean. */

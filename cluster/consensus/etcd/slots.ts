@@ -1,6 +1,9 @@
 /**
- * Slots make transactions idempotent: each holds a counter that the transaction compares and increments. If the response is lost, the counter
+ * Slots make transactions idempotent: each holds a number that the transaction compares and replaces. If the response is lost, the number
  * shows whether it was carried out. Guards alone could not: a pin that was removed meanwhile looks as if it had never been made.
+ *
+ * No two transactions of a slot write the same number, even if the first is known to have failed. So a transaction counts as carried out
+ * only on evidence that it alone can have left, and an error that is mistaken for a refusal cannot confirm a later change.
  *
  * A slot is created before it is used, and expires with the lease of this peer. Then nothing that was sent with it can be carried out.
  */
@@ -8,24 +11,32 @@ import { randomBytes } from 'node:crypto'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { EtcdError } from './etcd-error.ts'
 import type { Lease } from './lease.ts'
-import type { Comparison, Step } from './messages.ts'
+import type { Comparison, Step, Transaction } from './messages.ts'
 import type { MirrorContext } from './mirror.ts'
 import { transact } from './transactions.ts'
 
 /** What became of the transaction that was sent with a slot's number. `fenced`: it was not carried out, and no longer can be. */
 export type SlotOutcome = 'applied' | 'pending' | 'fenced' | 'lost'
 
-/** What is added to the counter. The two differ, because the response to a fence can be lost too, and it must not pass for the transaction. */
-const increments = { applied: 1, fenced: 2 } as const
+/** The two numbers of a transaction, as offsets. They differ, because the response to a fence can be lost too, and it must not pass for the transaction. */
+const offsets = { applied: 1, fenced: 2 } as const
 
 export class Slot {
   readonly key: Uint8Array
   readonly lease: number
+  /** The number that the slot is known to have had last in etcd. */
   #number = 0
+  /** The numbers up to this one belong to earlier transactions. */
+  #base = 0
 
   constructor(key: Uint8Array, lease: number) {
     this.key = key
     this.lease = lease
+  }
+
+  /** Reserves new numbers. Call it once for each transaction, and not when the same one is sent again. */
+  beginTransaction(): void {
+    this.#base += offsets.fenced
   }
 
   /** True until the next transaction of this slot is carried out. */
@@ -34,22 +45,22 @@ export class Slot {
   }
 
   /** The step that records this outcome in etcd. */
-  stepTo(outcome: keyof typeof increments): Step {
-    return { type: 'put', key: this.key, value: encoded(this.#number + increments[outcome]), lease: this.lease }
+  stepTo(outcome: keyof typeof offsets): Step {
+    return { type: 'put', key: this.key, value: encoded(this.#base + offsets[outcome]), lease: this.lease }
   }
 
   /** Call it once etcd is known to have this outcome. */
-  advance(outcome: keyof typeof increments): void {
-    this.#number += increments[outcome]
+  advance(outcome: keyof typeof offsets): void {
+    this.#number = this.#base + offsets[outcome]
   }
 
   /** @param value of the slot in etcd; `undefined` if it is gone */
   outcomeOf(value: Uint8Array | undefined): SlotOutcome {
     if (value === undefined) return 'lost'
-    const ahead = Buffer.from(value).readUIntBE(0, 6) - this.#number
-    if (ahead === increments.applied) return 'applied'
-    if (ahead === increments.fenced) return 'fenced'
-    return ahead === 0 ? 'pending' : 'lost'
+    const number = Buffer.from(value).readUIntBE(0, 6)
+    if (number === this.#base + offsets.applied) return 'applied'
+    if (number === this.#base + offsets.fenced) return 'fenced'
+    return number === this.#number ? 'pending' : 'lost'
   }
 }
 
@@ -91,12 +102,27 @@ export class TransactionSlots {
     await transact(this.#parts.etcd, { when: [], steps: [{ type: 'delete', key }] }, options)
   }
 
+  /**
+   * Finds out what became of the slot's transaction, and deletes the slot if that is still pending. It writes no key, so it works while etcd
+   * is full. If the response to the deletion is lost, the next call can only say `lost`.
+   *
+   * @returns the outcome, and the revision in which it came about
+   * @throws EtcdError
+   */
+  async settle(slot: Slot, options: Abortable): Promise<{ readonly outcome: SlotOutcome; readonly revision: number }> {
+    const { key } = slot
+    const transaction: Transaction = { when: [slot.isUnchanged], steps: [{ type: 'delete', key }], otherwise: [{ type: 'range', key }] }
+    const { isDone, revision, ranges } = await transact(this.#parts.etcd, transaction, options)
+    const found = ranges[0]?.rows[0]
+    return { outcome: isDone ? 'fenced' : slot.outcomeOf(found?.value), revision: found?.changedAt ?? revision }
+  }
+
   /** Deletes a slot that is never made. That goes through the log of etcd, but makes no revision. @throws EtcdError */
   async probe(options: Abortable): Promise<void> {
     await this.remove({ key: this.#parts.keys.slot(this.#origin, 0) }, options)
   }
 
-  /** Increments the counter, so that a transaction still in transit fails. @returns false if the slot has changed, or is gone */
+  /** Changes the number, so that a transaction still in transit fails. @returns false if the slot has changed, or is gone */
   async fence(slot: Slot): Promise<boolean> {
     const { isDone } = await transact(this.#parts.etcd, { when: [slot.isUnchanged], steps: [slot.stepTo('fenced')] })
     if (isDone) slot.advance('fenced')
