@@ -11,6 +11,7 @@ import { isFault, refused } from '../../src/errors.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { hasWrapped, parseRepoStat } from '../../src/kubo/repo-stat.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
+import { systemClock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { parseCid } from '../../src/text/codec.ts'
 import type { Cid, Collected, FetchProgress, IpfsPath, KuboIdentity, Multiaddr, PinMode, RepositorySize } from '../../src/types.ts'
@@ -19,9 +20,11 @@ import { BlockBatches } from './block-batches.ts'
 import type { BlockGate } from './block-gate.ts'
 import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
+import { CollectionWatchdog } from './collection-watchdog.ts'
 import { CopyChecker } from './copy-checker.ts'
 import { type Damage, notProvided, unreadableCopy } from './copy-errors.ts'
 import { DagDifferences } from './dag-differences.ts'
+import { readGoroutines } from './goroutines.ts'
 import { KuboNames } from './kubo-names.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
 import { LocalBlocks, linksIn } from './local-blocks.ts'
@@ -119,6 +122,7 @@ export class Kubo implements AsyncDisposable {
   readonly localBlocks: LocalBlocks
   readonly replacer: BlockReplacer = new BlockReplacer(this)
   readonly checker: CopyChecker = new CopyChecker(this)
+  readonly watchdog: CollectionWatchdog = new CollectionWatchdog({ kubo: this, clock: systemClock })
   readonly differences: DagDifferences
   readonly pinLock: PinLock
   readonly names: KuboNames
@@ -497,11 +501,22 @@ export class Kubo implements AsyncDisposable {
     return { repoBytes: RepoSize, maxBytes: StorageMax, objects: NumObjects }
   }
 
-  /** Runs a garbage collection, and yields each removed block and each error. There is no time limit except `signal`. */
+  /** See {@link readGoroutines}. */
+  goroutines(options: Abortable): Promise<string> {
+    return readGoroutines(this.#transport, options)
+  }
+
+  /**
+   * Runs a garbage collection, and yields each removed block and each error. There is no time limit while Kubo works on it.
+   *
+   * @throws ClusterError `timeout` with the cause if Kubo is stuck before it has begun
+   */
   async *collect({ signal }: Abortable = {}): AsyncIterable<Omit<Collected, 'peer'>> {
     let hasErrors = false
+    using watch = this.watchdog.watch({ signal })
     try {
-      for await (const { Key, Error: error } of this.#transport.stream('repo/gc?stream-errors=true', schemas.repoGcLine, { signal })) {
+      for await (const { Key, Error: error } of this.#transport.stream('repo/gc?stream-errors=true', schemas.repoGcLine, watch)) {
+        watch.onOutput()
         hasErrors ||= !!error
         yield { cid: Key?.['/'] ?? null, error: error ?? '' }
       }

@@ -51,6 +51,8 @@ export class SimulatedServer {
   async #serve(client: Client, { path, file }: { path: string; file: Buffer }, reply: Reply): Promise<void> {
     const { kubo, random, onCall } = this.#parts
     const [command = '', query] = path.split('?')
+    // The model has no goroutines, so it answers as a Kubo whose login does not allow this command.
+    if (command === 'diag/profile') return reply.refuse('Kubo RPC Access Denied', 403)
     const run = commands[command]
     if (run === undefined) throw new Error(`the model of Kubo lacks the command ${command}: add it, also to the contract test`)
     const { life } = kubo
