@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { CollectionWatchdog } from '../../cluster/kubo/collection-watchdog.ts'
@@ -41,13 +41,15 @@ class World implements AsyncDisposable {
     this.spareBlock = new SpareBlock({ self, kubo: this.kubo, informer: { lastSpace: null }, isCollecting: () => true })
   }
 
-  static async open(within?: string): Promise<World> {
+  static async open({ signal }: Pick<TestContext, 'signal'>, within?: string): Promise<World> {
     const node = await TestKubo.start({
       within,
       configure: config => {
         config.Datastore = { ...config.Datastore, BlockKeyCacheSize: 0, WriteThrough: true }
       }
     })
+    // A test that times out would otherwise wait for its Kubo for ever.
+    signal.addEventListener('abort', () => void node.kill())
     return new World(node)
   }
 
@@ -99,8 +101,8 @@ class World implements AsyncDisposable {
   }
 }
 
-test('a collection behind a pin that never ends names that command, and removes nothing later', limit, async () => {
-  await using world = await World.open()
+test('a collection behind a pin that never ends names that command, and removes nothing later', limit, async t => {
+  await using world = await World.open(t)
   const [garbage, { file, folder }] = [await world.addFolder({ isPinned: false }), await world.addFolder({ isPinned: false })]
   await damageBlock(world.node, file, 'delete')
   await world.startFetching(`pin/add?arg=${folder}`, file)
@@ -115,8 +117,8 @@ test('a collection behind a pin that never ends names that command, and removes 
   assert.equal(await world.kubo.localBlocks.has(garbage.file), true)
 })
 
-test('a collection behind a listing of MFS that never ends says so', limit, async () => {
-  await using world = await World.open()
+test('a collection behind a listing of MFS that never ends says so', limit, async t => {
+  await using world = await World.open(t)
   const { file, folder } = await world.addFolder({ isPinned: false })
   await world.node.call(`files/cp?arg=/ipfs/${folder}&arg=/folder`)
   await damageBlock(world.node, file, 'delete')
@@ -127,8 +129,8 @@ test('a collection behind a listing of MFS that never ends says so', limit, asyn
   assert.match(await errors, /does not give the root of MFS/)
 })
 
-test('a collection that marks in silence goes on beyond all limits, while another waits for its lock', limit, async () => {
-  await using world = await World.open()
+test('a collection that marks in silence goes on beyond all limits, while another waits for its lock', limit, async t => {
+  await using world = await World.open(t)
   const { file } = await world.addFolder({ isPinned: true })
   // Reading a named pipe blocks until it is written.
   const path = blockFile(world.node, file)
@@ -151,7 +153,7 @@ test('a collection that marks in silence goes on beyond all limits, while anothe
 test('on a full disk, a damaged manual pin is named before the spare block is removed', limit, async t => {
   const disk = await smallDisk(t, { mebibytes: 20 })
   if (disk === undefined) return
-  await using world = await World.open(disk)
+  await using world = await World.open(t, disk)
   const { file, folder } = await world.addFolder({ isPinned: true })
   await world.kubo.batches.write([spareBlockOf(self)], { purpose: 'fetch' })
   await damageBlock(world.node, file, 'delete')
@@ -162,7 +164,7 @@ test('on a full disk, a damaged manual pin is named before the spare block is re
 test('without a free inode, the spare block makes room once, and then a collection ends with the cause', limit, async t => {
   const disk = await smallDisk(t, { mebibytes: 20 })
   if (disk === undefined) return
-  await using world = await World.open(disk)
+  await using world = await World.open(t, disk)
   await world.kubo.batches.write([spareBlockOf(self)], { purpose: 'fetch' })
   await world.kubo.localBlocks.mfsRoot()
   await run('mount', ['-o', 'remount,nr_inodes=200', disk])
