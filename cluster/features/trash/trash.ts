@@ -109,7 +109,7 @@ export class Trash {
         const done = batch.filter(({ outcome }) => outcome.isDone).map(({ item }) => item)
         const contents = await contentOf(
           done.map(({ pin }) => pin),
-          { isOfCustomer: scope !== undefined && options.owner === undefined, signal }
+          { isOfCustomer: isByCustomer(options), signal }
         )
         const contentByItem = new Map(done.map((item, at) => [item, contents[at] ?? 'unknown']))
         for (const { item, outcome } of batch) {
@@ -323,4 +323,9 @@ function capFor(counts: readonly number[], total: number): number {
 
 function countOf(requests: number): string {
   return requests === 1 ? '1 pin request was' : `${requests} pin requests were`
+}
+
+/** An operator who names an owner has the scope of that owner too. */
+function isByCustomer({ scope, owner }: RestoreOptions & Scoped): boolean {
+  return scope !== undefined && owner === undefined
 }
