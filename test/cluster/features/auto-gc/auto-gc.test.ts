@@ -120,16 +120,17 @@ test('an operator sets a pause, which status shows, and lifts it', async () => {
 })
 
 // Evidence for: Automatic garbage collection
-test('each upload without a pin at the IPFS proxy pauses its member, and other calls do not', async () => {
+test('a call at the IPFS proxy pauses its member if the peer cannot tell what it has stored, and other calls do not', async () => {
   const cluster = await open()
-  const unpinned = ['add?pin=false', 'block/put', 'dag/put', 'dag/import?pin-roots=false', 'object/patch/add-link']
+  const unknown = ['add?pin=false', 'block/put', 'dag/import?pin-roots=false', 'object/patch/add-link', 'car/put']
   const others = ['add?only-hash=true', 'files/write?arg=/a', 'cat?arg=x']
-  await using kubo = await ScriptedKubo.start(Object.fromEntries([...unpinned, ...others].map(path => [path.split('?')[0], says('{}')])))
+  const silent = Object.fromEntries([...unknown, ...others].map(path => [path.split('?')[0], says({})]))
+  await using kubo = await ScriptedKubo.start({ ...silent, 'dag/put': says({ Cid: { '/': blockOf(Buffer.from('a')).cid } }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  for (const path of others) await call(proxy, path, formOf('a'))
+  for (const path of [...others, 'dag/put', 'no/such/command']) await call(proxy, path, formOf('a'))
   await sleep(2_000)
   assert.equal(await reasonsOf(cluster), '')
-  for (const path of unpinned) {
+  for (const path of unknown) {
     await call(proxy, path, formOf('a'))
     await until(`${path} pauses`, async () => /pin later/.test(await reasonsOf(cluster)))
     await cluster.resumeAutoGc()
@@ -137,21 +138,62 @@ test('each upload without a pin at the IPFS proxy pauses its member, and other c
   }
 })
 
-test('the pause lasts while the upload does, and ends an hour after it', async () => {
+test('a long upload without a pin pauses a member with room, for an hour longer if it names no CID', async () => {
   const time = { skippedMs: 0 }
   const cluster = await open({}, time)
   await using kubo = await ScriptedKubo.start({ add: (upload, response) => void upload.resume().on('end', () => response.end('{}')) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const upload = request(`${proxy.url}/api/v0/add?pin=false`, { method: 'POST' })
   upload.write('the first part')
-  await until('the pause', () => reasonsOf(cluster))
+  await until('Kubo has the upload', () => kubo.calls.includes('add?pin=false'))
   time.skippedMs += 2 * hourMs
-  await assertPaused(cluster, cluster.member(0).kubo, /pin later/)
+  await until('the pause', () => reasonsOf(cluster))
   await once(upload.end(), 'response')
   time.skippedMs += 0.9 * hourMs
   await assertPaused(cluster, cluster.member(0).kubo, /pin later/)
   time.skippedMs += 0.2 * hourMs
   await untilCollected(cluster.member(0).kubo)
+})
+
+test('a nearly full member does not collect beside an upload without a pin, and says so', async () => {
+  const cluster = await open()
+  using _upload = await cluster.uploads.lease('unpinned', {})
+  await assertPaused(cluster, cluster.member(0).kubo, /taking an upload/)
+})
+
+test("a customer's upload and mass removal pause a member with room, but not a nearly full one", async () => {
+  const cluster = await open({ settings: { massRemovalThreshold: 2 } })
+  const { kubo } = cluster.member(0)
+  const { token } = await cluster.addToken('ann', { prefix: 'ann/' })
+  const customer = cluster.access.holder(token.reveal(), '', 'rest')
+  assert.ok(!(customer instanceof Error))
+  for (const number of [1, 2]) await customer.api.pin(testCid(number))
+  for (const number of [1, 2]) await customer.api.unpin(testCid(number))
+  ;(await cluster.uploads.lease('unpinned', { prefix: 'ann/' }))[Symbol.dispose]()
+  await until('both pause', async () => /mass removal.*pin later/.test(await reasonsOf(cluster)))
+  for (const command of ['dag/get', 'block/put']) kubo.faults.set(command, answering({}))
+  fill(kubo)
+  await untilCollected(kubo)
+})
+
+test('a nearly full member gives way to an upload without a pin once, and then has uploads wait, like changes of MFS', async () => {
+  const cluster = await open()
+  const { kubo: collecting } = cluster.member(0)
+  await using kubo = await ScriptedKubo.start({ 'block/put': says({ Key: blockOf(Buffer.from('a')).cid }), 'files/mkdir': says() })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  collecting.faults.set('block/put', answering({}))
+  collecting.faults.set('repo/gc', { type: 'hang' })
+  fill(collecting)
+  await untilCollected(collecting)
+  await call(proxy, 'block/put', formOf('a'))
+  await until('the second collection', () => collecting.count('repo/gc') === 2, 60_000)
+  const waiting = [call(proxy, 'block/put', formOf('a')), call(proxy, 'files/mkdir?arg=/a')]
+  await sleep(2_000)
+  const passed = () => kubo.calls.filter(one => /^(block|files)\//.test(one)).length
+  assert.equal(passed(), 1)
+  await cluster.pauseAutoGc()
+  await Promise.all(waiting)
+  assert.equal(passed(), 3)
 })
 
 test('an upload without a pin stops a running collection before Kubo gets it', async () => {

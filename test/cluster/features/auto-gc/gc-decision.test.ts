@@ -6,7 +6,8 @@ import {
   type GcAttempt,
   type GcSituation,
   hasTurn,
-  isCollectionDue
+  isCollectionDue,
+  overridesAfter
 } from '../../../../cluster/features/auto-gc/gc-decision.ts'
 import type { PeerId } from '../../../../src/types.ts'
 
@@ -77,4 +78,20 @@ test('a quarter of the members collect at a time, the earliest claims first, and
     [turn(4, 92, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))],
     [true, false, false]
   )
+})
+
+test('only a nearly full member overrides work: fetches after one failure, and the uploads of customers after the longest wait', () => {
+  const levels: unknown[] = []
+  for (let last: GcAttempt | undefined; levels.length < 8; last = attempt(95, 95, { ...(last && { last }), hasFailed: true })) {
+    levels.push(overridesAfter(last, used(95)))
+    assert.equal(overridesAfter(last, used(80)), undefined)
+  }
+  assert.deepEqual(levels, [undefined, ...new Array(6).fill('fetches'), 'uploads of customers'])
+})
+
+test('a member that has kept blocks looks again within ten minutes, because they become garbage by themselves', () => {
+  let last: GcAttempt | undefined
+  for (let count = 0; count < 20; count++)
+    last = attemptAfter(last, { before: used(80), space: used(80), endMs: 0, tookMs: 1, hasFailed: false, hasKept: true })
+  assert.equal(last?.backoffMs, 600_000)
 })

@@ -69,3 +69,9 @@ test('nothing is gone while a Kubo does not answer', async () => {
   second.kuboError = 'connection refused'
   assert.deepEqual([await first.content.of(pins), first.lost], [['unknown', 'present'], []])
 })
+
+test('content that a customer restores in vain does not count as lost, which would pause all automatic collections', async () => {
+  const { first, second } = twoPeers()
+  assert.deepEqual(await first.content.of(pins, { isOfCustomer: true }), ['gone', 'present'])
+  assert.deepEqual([first.lost, second.lost], [[], []])
+})

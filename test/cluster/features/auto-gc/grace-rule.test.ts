@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ArrivingPins } from '../../../../cluster/features/auto-gc/arriving-pins.ts'
+import { type Claim, claimOnUnknown, hourMs, isKept } from '../../../../cluster/features/auto-gc/grace-rule.ts'
+import type { Cause } from '../../../../cluster/space/grace-periods.ts'
+import type { PinChange } from '../../../../cluster/state/draft.ts'
+import type { PeerStatus, Pin, PinStatus } from '../../../../src/types.ts'
+import { testCid } from '../../../support/cids.ts'
+import { examplePin } from '../../../support/pins.ts'
+
+const minuteMs = 60_000
+
+/** Of an entry from the time 0. */
+function kept(cause: Cause, atMs: number, { claims = [] as Claim[], isNearlyFull = false, owner = undefined as string | undefined } = {}) {
+  return isKept({ root: testCid(1), cause, since: 0, owner }, { searchedAt: atMs, claims, isNearlyFull })
+}
+
+test('stored blocks have an hour, and those of a customer only a minute on a nearly full member', () => {
+  const times = [minuteMs, minuteMs + 1, hourMs, hourMs + 1]
+  const row = (cause: Cause, isNearlyFull: boolean) => times.map(atMs => kept(cause, atMs, { isNearlyFull }))
+  assert.deepEqual(row('stored', false), [true, true, true, false])
+  assert.deepEqual(row('stored', true), [true, true, true, false])
+  assert.deepEqual(row('provisional', false), [true, true, true, false])
+  assert.deepEqual(row('provisional', true), [true, false, false, false])
+})
+
+test('a removed copy is garbage at once, unless it was removed after the search for incomplete pins began', () => {
+  assert.deepEqual([kept('removed', 1), kept('removed', -1)], [false, true])
+})
+
+test('a pin that is being copied keeps what it could count on when it was agreed, for however long it takes', () => {
+  const weekMs = 7 * 24 * hourMs
+  const since = (cause: Cause, ms: number, isNearlyFull: boolean) => kept(cause, weekMs, { claims: [{ since: ms }], isNearlyFull })
+  assert.deepEqual([since('removed', -1, true), since('removed', 1, true)], [true, false])
+  assert.deepEqual([since('stored', hourMs, true), since('stored', hourMs + 1, true)], [true, false])
+  assert.deepEqual([since('removed', hourMs, false), since('removed', hourMs + 1, false)], [true, false])
+})
+
+test("on a nearly full member, a customer's pin keeps only that customer's blocks", () => {
+  const claims = [{ since: -1, owner: 'ann/' }]
+  const owners = ['ann/', 'ann/site/', 'bob/', undefined]
+  const row = (isNearlyFull: boolean) => owners.map(owner => kept('removed by a customer', hourMs, { claims, isNearlyFull, owner }))
+  assert.deepEqual(row(true), [true, true, false, false])
+  assert.deepEqual(row(false), [true, true, true, true])
+})
+
+test('unknown blocks stop a collection for a pin that may need them, but those of customers never stop a nearly full member', () => {
+  const stops = (cause: Cause, since: number, isNearlyFull: boolean) =>
+    claimOnUnknown({ cause, since: 0 }, { claims: [{ since }], isNearlyFull }) !== undefined
+  assert.deepEqual([stops('removed', -1, true), stops('removed', 1, false), stops('stored', hourMs, true)], [true, false, true])
+  assert.deepEqual(
+    [stops('provisional', -1, false), stops('provisional', -1, true), stops('removed by a customer', -1, true)],
+    [true, false, false]
+  )
+})
+
+function arrivingPin(timestamp = 0) {
+  const time = { ms: 0 }
+  const arriving = new ArrivingPins(() => time.ms)
+  const pin: Pin = { ...examplePin, timestamp }
+  arriving.onPins([{ cid: pin.cid, before: undefined, after: pin } as PinChange])
+  const hasStalled = (copies: readonly Partial<PeerStatus>[], isNearlyFull = false) => {
+    const peers = new Map(copies.map((copy, number) => [String(number), { attemptCount: 0, progress: null, ...copy }]))
+    return arriving.hasStalled(pin, { peers } as unknown as PinStatus, { isNearlyFull })
+  }
+  return { time, arriving, pin, hasStalled }
+}
+
+test('a pin has stalled only once every holder has failed, and no new block has come for a while', () => {
+  const { time, hasStalled } = arrivingPin()
+  const failed = { status: 'pin_error', attemptCount: 1 } as const
+  time.ms = minuteMs
+  assert.deepEqual([hasStalled([failed]), hasStalled([failed, { status: 'remote' }], true)], [false, true])
+  time.ms = hourMs
+  assert.equal(hasStalled([failed, { status: 'pinning', attemptCount: 3 }]), true)
+  for (const status of ['pin_queued', 'pinning', 'cluster_error'] as const) assert.equal(hasStalled([failed, { status }]), false, status)
+  const retrying = (nodes: number) => [{ status: 'pinning', attemptCount: 1, progress: { nodes, bytes: null } }] as const
+  assert.equal(hasStalled(retrying(5)), false)
+  time.ms = 2 * hourMs
+  assert.deepEqual([hasStalled(retrying(3)), hasStalled(retrying(5)), hasStalled(retrying(6))], [true, true, false])
+})
+
+test('neither the old date of an import nor a repeated request moves the time at which a pin was agreed', () => {
+  const { time, arriving, pin } = arrivingPin(-1e12)
+  const agreedAt = arriving.agreedAt(pin)
+  assert.ok(agreedAt <= 0 && agreedAt > -hourMs)
+  time.ms = hourMs
+  const renewed = { ...pin, timestamp: hourMs }
+  arriving.onPins([{ cid: pin.cid, before: pin, after: renewed } as PinChange])
+  assert.equal(arriving.agreedAt(renewed), agreedAt)
+})
