@@ -6,6 +6,9 @@ import { holds } from '../placement/allocator.ts'
 import { estimateCopies, measureCopies, statedSizes } from './endpoints.ts'
 import type { KnownPeer } from './enough-copies.ts'
 
+/** Content, and the peers that are asked for its size. */
+export type HeldContent = Pick<Pin, 'cid' | 'mode' | 'type' | 'allocations'>
+
 export interface HolderSizesParts {
   readonly rpc: Caller
   readonly members: () => readonly Pick<KnownPeer, 'id' | 'isAlive'>[]
@@ -22,7 +25,7 @@ export interface MeasureOptions extends Abortable {
 /** @param pins at most `findMax` @returns their bytes; `null` where no holder has measured them yet */
 export async function sizesAtHolders(
   { rpc, members }: HolderSizesParts,
-  pins: readonly Pin[],
+  pins: readonly HeldContent[],
   { signal, onMeasuring, isExact = true, isStated = false }: MeasureOptions = {}
 ): Promise<readonly (number | null)[]> {
   const peers = members()

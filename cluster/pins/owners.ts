@@ -31,6 +31,12 @@ export class Owners {
     return lengths.map(length => name.slice(0, length)).find(prefix => names.has(prefix))
   }
 
+  /** All prefixes of tokens that `name` begins with. */
+  prefixesOf(name: string): readonly string[] {
+    const { names, lengths } = this.#current()
+    return lengths.flatMap(length => (length <= name.length && names.has(name.slice(0, length)) ? [name.slice(0, length)] : []))
+  }
+
   /** The prefix of the newest request of a pin, whose owner is the one that waits for it. */
   latestPrefixOf(pin: Pin): string | undefined {
     const { name } = hasRequests(pin) ? requestsOf(pin).reduce((one, other) => (other.created > one.created ? other : one)) : pin

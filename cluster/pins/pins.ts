@@ -181,7 +181,9 @@ export class Pins {
       const { operation } = prepared
       const answer = (version: number) => {
         const pin = operation.type === 'pin' ? { ...operation.pin, version } : (before as Pin) // only an existing pin is removed
-        return { ...(this.#seen(pin, call) ?? pin), replaced: (before && this.#seenAsReplaced(before, call)) ?? null }
+        // A request may expire before its call is answered, and the whole pin would show the requests and versions of other owners.
+        const seen = this.#seen(pin, call) ?? (scope && shareOf(pin, scope.prefix, 0, this.#parts.isUnder))
+        return { ...(seen ?? pin), replaced: (before && this.#seenAsReplaced(before, call)) ?? null }
       }
       const onChecked = () => call.isUploaded && operation.type === 'pin' && this.#parts.uploads.offer(operation.pin, before)
       return { ...prepared, answer, onChecked }

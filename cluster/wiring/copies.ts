@@ -1,8 +1,8 @@
 /** Builds the view of the copies on all peers, the calls that serve it, and its readers, including garbage collection. */
 
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Cid, Pin } from '../../src/types.ts'
-import { type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
+import type { Cid } from '../../src/types.ts'
+import { type HeldContent, type MeasureOptions, sizesAtHolders } from '../copies/holder-sizes.ts'
 import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
 import { serveMissingBytes } from '../copies/missing-bytes.ts'
@@ -89,7 +89,7 @@ export function buildCopies(
     failover,
     grace,
     wait: (cid: Cid, options?: WaitOptions) => waitForCopies(waitParts, cid, withDefaultLevel(options)),
-    measure: (some: readonly Pin[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
+    measure: (some: readonly HeldContent[], options?: MeasureOptions) => sizesAtHolders({ rpc, members: reader.members }, some, options),
     lost: new LostPins({ ...reader, tracker, isLostCopy, members, onChange: () => later.parts.reporter.schedule() }),
     /** Begins to answer calls. */
     start() {

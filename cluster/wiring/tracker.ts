@@ -168,6 +168,7 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     graceMsMax,
     records,
     desired,
+    links,
     oldVersions,
     tracker,
     /** Listeners of this peer, which end before the tracker does. */

@@ -11,20 +11,27 @@ import { ModelCarrier } from '../sim-copies/carrier.ts'
 import { MemoryNetwork, type MemoryRpc } from './memory-rpc.ts'
 import { MemoryDisk } from './memory-store.ts'
 
-/** Peers that share one of these reach each other, whatever their secrets are. Each gets an empty store. */
+/** Peers that share one of these reach each other, whatever their secrets are. Each gets an empty store, unless it restarts. */
 export class MemoryIo implements PeerIo {
   readonly #links = new MemoryNetwork()
   readonly #rpcs: MemoryRpc[] = []
   readonly #carriers = new Map<PeerId, { readonly carrier: ModelCarrier; readonly lost: AbortSignal }>()
   readonly #clusterIds = new Map<PeerId, string>()
+  #reopened: Store | undefined
 
   /** In the order in which they were opened. */
   readonly stores: Store[] = []
 
   readonly openStore: PeerIo['openStore'] = async () => {
-    const store = new MemoryDisk().open({ isOver: false })
-    this.stores.push(store)
+    const store = this.#reopened ?? new MemoryDisk().open({ isOver: false })
+    if (this.#reopened === undefined) this.stores.push(store)
+    this.#reopened = undefined
     return store
+  }
+
+  /** Gives `store` to the next peer that starts. */
+  reopen(store: Store): void {
+    this.#reopened = store
   }
 
   /** Tells each peer that its links have come up. */

@@ -17,5 +17,6 @@ export function quotasOver(pinset: UsageParts['pinset'], expire: QuotasParts['ex
   })
   // The store is in memory, so this ends before the next change.
   void usage.start()
-  return new Quotas({ pinset, usage, clock, expire, sizes: { estimate: async () => 1_000 } })
+  const keptVersions: QuotasParts['keptVersions'] = { of: async () => [], bytesMaxOf: async () => 0 }
+  return new Quotas({ pinset, usage, keptVersions, clock, expire, sizes: { estimate: async () => 1_000 } })
 }

@@ -44,6 +44,8 @@ interface Member {
   readonly store: Store
   /** Stops the peer, which stays a member. */
   stop(): Promise<void>
+  /** Stops the peer, and starts it again on its store. `member` then has the new peer. Not for the first one. */
+  restart(): Promise<void>
 }
 
 interface Controls {
@@ -90,6 +92,12 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     notify: undefined
   }
   const members: Member[] = []
+  const untilComplete = (): Promise<boolean> =>
+    until('the peers know each other', () => {
+      // A peer reports at once over a new link, and otherwise only after half a second.
+      io.announceLinks()
+      return isComplete(members)
+    })
   for (const [number, id] of kuboIds.slice(0, peers).entries()) {
     const kubo = opened.use(await FakeKubo.start({ id }))
     kubo.maxBytes = 100e9
@@ -98,16 +106,23 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     const settings = { ...settingsOf(number, kubo, folder, options.files?.[number]), ...options.settings }
     await mkdir(settings.dataFolder, { recursive: true })
     const clock: Clock = Object.assign(Object.create(parts.clock), number > 0 && { wallMs: () => wallMs(number) })
-    const peer = opened.use(await startPeer({ ...parts, clock }, settings))
-    const dispose = peer[Symbol.asyncDispose]
-    members.push({ peer, kubo, store: io.stores[number] ?? assert.fail(), stop: async () => dispose() })
+    const start = async (): Promise<void> => {
+      const peer = await startPeer({ ...parts, clock }, settings)
+      const dispose = peer[Symbol.asyncDispose]
+      const store = io.stores[number] ?? assert.fail()
+      const restart = async (): Promise<void> => {
+        await dispose()
+        io.reopen(store)
+        await start()
+        await untilComplete()
+      }
+      members[number] = { peer, kubo, store, stop: async () => dispose(), restart }
+    }
+    await start()
+    opened.defer(() => members[number]?.stop())
   }
   const { peer: first } = members[0] ?? assert.fail()
-  await until('the peers know each other', () => {
-    // A peer reports at once over a new link, and otherwise only after half a second.
-    io.announceLinks()
-    return isComplete(members)
-  })
+  await untilComplete()
   const owned = opened.move()
   return Object.assign(first, controlsOf(first, members, parts.clock), { [Symbol.asyncDispose]: () => owned.disposeAsync() })
 }

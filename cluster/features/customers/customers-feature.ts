@@ -8,6 +8,7 @@ import type { ConfigFeature } from '../config/config-feature.ts'
 import type { NamesFeature } from '../names/names-feature.ts'
 import { Callers } from './callers.ts'
 import { type CustomerRemovalParts, removeCustomer } from './customer-removal.ts'
+import { KeptVersions, type KeptVersionsParts } from './kept-versions.ts'
 import { OwnShortages } from './own-shortage.ts'
 import { Quotas } from './quotas.ts'
 import { tokenHealth } from './token-problems.ts'
@@ -28,9 +29,10 @@ export function buildCustomers(
   const { consensus, requireState } = core.agreed
   const { capabilities, nowMs, time } = core.peers
   const usage = buildUsage(core)
-  const quotas = new Quotas({ pinset, usage, sizes: ipfs.sizes, clock, expire: options => pins.expire(options) })
+  const keptVersions = buildKeptVersions(core)
+  const quotas = new Quotas({ pinset, usage, keptVersions, sizes: ipfs.sizes, clock, expire: options => pins.expire(options) })
   const tokens = new Tokens({ self, consensus, pinset, capabilities, quotas, rpc: network, clock, nowMs, time, requireState, emit })
-  const pinsUnder = async (prefix: string) => (await quotas.use(prefix)).pins
+  const pinsUnder = async (prefix: string) => (await usage.of(prefix)).pins
   const removal: CustomerRemovalParts = {
     tokens,
     consensus,
@@ -67,6 +69,7 @@ export function buildCustomers(
         tokens: () => pinset.tokens,
         owners,
         pinsUnder,
+        isOldVersionOf: (...call) => keptVersions.isWaiting(...call),
         nameProblemsUnder: problemsUnder,
         isKuboUp: core.peers.roster.isKuboUp,
         shortages: new OwnShortages({ ...health.holders, pinset, pinsUnder, view: copies.view, tasks, clock }),
@@ -81,10 +84,16 @@ export function buildCustomers(
     health: tokenHealth(() => pinset.tokens.byName.size > 0),
     async start(subscriptions) {
       subscriptions.use(await usage.start())
+      subscriptions.use(await keptVersions.start())
       tokens.start()
     },
-    workers: [usage.worker]
+    workers: [usage.worker, keptVersions.worker]
   }
+}
+
+function buildKeptVersions({ self, store, tasks, pinset, owners, copies, ipfs, peers: { roster } }: Core): KeptVersions {
+  const members: KeptVersionsParts['members'] = () => roster.peers.map(({ id, isAlive }) => ({ id, isAlive: isAlive || id === self }))
+  return new KeptVersions({ pinset, store, tasks, owners, members, links: ipfs.links, verifier: ipfs.verifier, measure: copies.measure })
 }
 
 function buildUsage({ clock, store, tasks, pinset, copies, peers: { roster } }: Core): Usage {

@@ -14,7 +14,19 @@ import { ClusterError, isFault } from '../../../src/errors.ts'
 import { ownRequests, type Requested, requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import type { Cid, ClusterEvent, IpfsPath, PeerId, Pin, PinFilter, PinQuery, PinStatus, PinsPage, ShownPin } from '../../../src/types.ts'
+import type {
+  Cid,
+  ClusterEvent,
+  IpfsPath,
+  PeerId,
+  PeerStatus,
+  Pin,
+  PinFilter,
+  PinQuery,
+  PinStatus,
+  PinsPage,
+  ShownPin
+} from '../../../src/types.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
 import type { Owners } from '../../pins/owners.ts'
 import { hasExpired, notPinned, shareOf } from '../../pins/request-edits.ts'
@@ -30,6 +42,8 @@ export interface OwnPinsParts {
   readonly api: ClusterApi
   readonly owners: Pick<Owners, 'isUnder'>
   readonly pinsUnder: (prefix: string) => Promise<number>
+  /** See `KeptVersions.isWaiting`. */
+  readonly isOldVersionOf: (prefix: string, cid: Cid, options: Abortable) => Promise<boolean>
   readonly nameProblemsUnder: (prefix: string) => readonly DetectedProblem[]
   readonly isKuboUp: (peer: PeerId) => boolean
   readonly shortages: Pick<OwnShortages, 'of' | 'candidates' | 'select'>
@@ -38,9 +52,15 @@ export interface OwnPinsParts {
   readonly time: Pick<DeadlineTime, 'passedMs'>
 }
 
+type StatusCall = NonNullable<Parameters<ClusterApi['status']>[1]>
+
+/** The longest that a wait for a removal goes on after the copy has turned out to be an old version. */
+const removalStepMs = 25
 /** Pins read at a time. */
 const pageMax = 100
 const statusPageMax = 1_000
+/** The reason that `KuboTracker.status` gives for an old version. It goes by the text, because that is all that other peers send. */
+const keptReason = /it is kept until its new version \S+ has its copies/g
 
 /** The cluster for a customer. Each call is treated as `customers` in its declaration says. */
 export function customerApi(parts: OwnPinsParts, scope: TokenScope): ClusterApi {
@@ -181,14 +201,28 @@ export class OwnPins implements Partial<ClusterApi> {
 
   // ---- copies ----
 
-  async status(cid: Cid, options?: { local?: boolean | undefined } & ReadOptions): Promise<PinStatus> {
+  async status(cid: Cid, options?: StatusCall): Promise<PinStatus> {
     const agreed = await this.#agreed(cid, options)
     const pin = agreed && this.#shareOf(agreed)
+    if (agreed === undefined && options?.unpinWaitMs) return this.#afterRemoval(cid, options)
+    // A copy without a pin may be another owner's old version.
+    const isOwnOld = agreed === undefined && (await this.#parts.isOldVersionOf(this.#scope.prefix, cid, { signal: options?.signal }))
     // A hold or a manual pin may be that of another owner.
     const { heldUntil: _, ...status } = await this.#parts.api.status(cid, { ...options, manual: false })
-    // Without any pin, a peer may still be removing its copy, and the owner may be waiting for that.
-    if (agreed === undefined) return { ...status, peers: visibleCopies(status.peers) }
-    return pin === undefined ? hidden(status, this.#parts.nowMs()) : visibleStatus(status, pin)
+    if (pin !== undefined) return visibleStatus(status, pin)
+    // Another owner may have pinned the CID since it was read, so only the copies are passed on.
+    const unpinned = hidden(status, this.#parts.nowMs())
+    return isOwnOld ? { ...unpinned, peers: new Map([...status.peers].map(([id, copy]) => [id, ownOldCopy(copy)])) } : unpinned
+  }
+
+  /** The IPFS proxy waits so after the owner's own removal. It does not wait for an old version, because the delay would show that. */
+  async #afterRemoval(cid: Cid, { unpinWaitMs = 0, ...options }: StatusCall): Promise<PinStatus> {
+    for (let leftMs = unpinWaitMs - removalStepMs; ; leftMs -= removalStepMs) {
+      const whole = await this.#parts.api.status(cid, { ...options, manual: false, unpinWaitMs: removalStepMs })
+      const peers = visibleCopies(whole.peers)
+      const isRemoving = peers.values().some(({ status }) => status === 'unpin_queued' || status === 'unpinning')
+      if (!isRemoving || leftMs <= 0) return { ...hidden(whole, this.#parts.nowMs()), peers }
+    }
   }
 
   async *statuses(options: StatusesOptions = {}): AsyncIterable<PinStatus> {
@@ -211,7 +245,8 @@ export class OwnPins implements Partial<ClusterApi> {
       const page = new Map(pins.map(pin => [pin.cid, pin]))
       for await (const status of api.statuses({ ...rest, cids: [...page.keys()], isRecorded: true, signal })) {
         const pin = page.get(status.cid)
-        const peers = cids || !wanted ? status.peers : new Map([...status.peers].filter(([, one]) => wanted.has(one.status)))
+        const copies = visibleCopies(status.peers)
+        const peers = cids || !wanted ? copies : new Map([...copies].filter(([, one]) => wanted.has(one.status)))
         if (pin !== undefined && peers.size > 0) yield visibleStatus({ ...status, peers }, pin)
       }
     }
@@ -223,7 +258,7 @@ export class OwnPins implements Partial<ClusterApi> {
     if ((await this.#own(cid, { signal })) === undefined) await this.allocation(cid, { consistency: 'linearizable', signal })
     try {
       for await (const step of this.#parts.api.follow(cid, { ...options, scope: this.#scope }))
-        yield { ...step, ...(step.copies && { copies: step.copies.map(visibleError) }) }
+        yield { ...step, ...(step.copies && { copies: step.copies.map(visibleCopy) }) }
     } catch (error) {
       throwVisible(error)
     }
@@ -296,7 +331,7 @@ export class OwnPins implements Partial<ClusterApi> {
       }
       case 'copy': {
         const pin = await this.#own(item.cid)
-        return pin && { ...item, copy: visibleError(item.copy), name: search && isOwn ? item.name : pin.name }
+        return pin && { ...item, copy: visibleCopy(item.copy), name: search && isOwn ? item.name : pin.name }
       }
       case 'event':
         return this.#isOwnEvent(item.event) ? item : undefined
@@ -361,7 +396,17 @@ function visibleStatus(status: PinStatus, { name, metadata, origins, timestamp }
 }
 
 function visibleCopies(copies: PinStatus['peers']): PinStatus['peers'] {
-  return new Map([...copies].map(([id, copy]) => [id, visibleError(copy)]))
+  return new Map([...copies].map(([id, copy]) => [id, visibleCopy(copy)]))
+}
+
+/** A copy of one of the owner's pins. A peer that lags behind may still keep it as the old version of another owner. */
+function visibleCopy<T extends Pick<PeerStatus, 'status' | 'error'>>(copy: T): T {
+  return copy.error.search(keptReason) === -1 ? visibleError(copy) : { ...copy, status: 'unpinned', error: '' }
+}
+
+/** The new version that is named may be another owner's. */
+function ownOldCopy(copy: PeerStatus): PeerStatus {
+  return visibleError({ ...copy, error: copy.error.replace(keptReason, 'it is kept until its new version has its copies') })
 }
 
 function visibleError<T extends { readonly error: string }>(item: T): T {
@@ -369,8 +414,9 @@ function visibleError<T extends { readonly error: string }>(item: T): T {
 }
 
 function throwVisible(error: unknown): never {
-  if (!(error instanceof ClusterError) || withoutAddress(error.message) === error.message) throw error
-  throw new ClusterError(error.fault, withoutAddress(error.message), { cause: error })
+  if (!(error instanceof ClusterError)) throw error
+  const message = withoutAddress(error.message).replace(keptReason, 'it has not begun')
+  throw message === error.message ? error : new ClusterError(error.fault, message, { cause: error })
 }
 
 /** Returns the status as if the CID were not pinned. */

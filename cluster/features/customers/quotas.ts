@@ -1,6 +1,7 @@
 /**
  * Quotas of pins and bytes for tokens. They count the pins that have a request under the prefix of the token, regardless of its author;
- * `usage.ts` has the counts. On this peer, calls under one prefix are serialized. Between peers the log decides, see `state/tables/tokens.ts`.
+ * `usage.ts` has the counts, and `kept-versions.ts` the old versions that count beside them. On this peer, calls under one prefix are
+ * serialized. Between peers the log decides, see `state/tables/tokens.ts`.
  */
 
 import type { TokenScope } from '../../../src/api/call-options.ts'
@@ -15,12 +16,14 @@ import type { Sizes } from '../../copies/sizes.ts'
 import { type Addition, hasQuota, type Permit, type QuotaHook } from '../../pins/pin-hooks.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { lastPinOf } from '../../state/tables/tokens.ts'
+import type { KeptVersions } from './kept-versions.ts'
 import { UploadLimits } from './upload-limits.ts'
 import type { Usage, Use } from './usage.ts'
 
 export interface QuotasParts {
   readonly pinset: Pick<Pinset, 'tokens'>
   readonly usage: Pick<Usage, 'of' | 'bytesOf' | 'measure'>
+  readonly keptVersions: Pick<KeptVersions, 'of' | 'bytesMaxOf'>
   readonly sizes: Pick<Sizes, 'estimate'>
   /** Removes expired requests under a prefix. @returns how many */
   readonly expire: (options: Abortable & { readonly prefix: string }) => Promise<number>
@@ -28,6 +31,16 @@ export interface QuotasParts {
 }
 
 type Counts = Pick<Use, 'pins' | 'bytes'>
+
+/** The old versions of a prefix. Each shares its blocks with a new version, so only the larger of the two counts. */
+interface Kept {
+  /** What they count beyond their new versions. */
+  readonly excessBytes: number
+  /** The bytes that are kept for each new version. */
+  readonly bytesByCid: ReadonlyMap<Cid, number>
+}
+
+const nothingKept: Kept = { excessBytes: 0, bytesByCid: new Map() }
 
 /** Pins of unknown size that one call asks their holders about, and the timeout for that. */
 const measureMax = 20
@@ -45,10 +58,10 @@ export class Quotas implements QuotaHook {
     this.#uploads = new UploadLimits(parts)
   }
 
-  /** The pins under `prefix`, their bytes, and how many of them have no size yet and are missing from `bytes`. */
+  /** The pins under `prefix`, their bytes with those of kept old versions, and how many pins have no size yet and are missing from `bytes`. */
   async use(prefix: string): Promise<Pick<Use, 'pins' | 'bytes' | 'unsized'>> {
     const { pins, bytes, unsized } = await this.#parts.usage.of(prefix)
-    return { pins, bytes, unsized }
+    return { pins, bytes: bytes + (await this.#kept(prefix, {})).excessBytes, unsized }
   }
 
   /** The estimate that a new request of this token is stored with. Without a limit of bytes, Kubo is not asked. */
@@ -98,18 +111,46 @@ export class Quotas implements QuotaHook {
     }
     const replaced = additions.flatMap(replacedBy)
     const sizes = replaced.length === 0 ? [] : await usage.bytesOf(prefix, replaced)
-    let { pins, bytes } = use
+    const kept = (await this.#mayBeShort(scope, use, additions, { signal })) ? await this.#kept(prefix, { signal }) : nothingKept
+    let [pins, bytes] = [use.pins, use.bytes + kept.excessBytes]
     const refusals = additions.map(addition => {
       const { cid, size, replaces } = addition
-      const freed = replacedBy(addition).flatMap(old => sizes[replaced.indexOf(old)] ?? [])
+      const freed = replacedBy(addition).flatMap(old => {
+        const oldBytes = sizes[replaced.indexOf(old)]
+        // What is kept for the replaced pin stays for the addition, which makes up for at most its own size.
+        return oldBytes === undefined ? [] : [Math.max(oldBytes, Math.min(kept.bytesByCid.get(old) ?? 0, size ?? 0))]
+      })
       const rest = without({ pins, bytes }, freed, scope)
-      const refusal = refusalOf({ used: { pins, bytes }, rest }, scope, addition)
+      const refusal = refusalOf({ used: { pins, bytes }, rest, keptBytes: kept.excessBytes }, scope, addition)
       // Another pin that is replaced stays until its owner removes it. So it makes room once, and repeating that gains nothing.
       const counted = replaces === cid ? rest : { pins, bytes }
       if (refusal === undefined) [pins, bytes] = [counted.pins + 1, counted.bytes + (size ?? 0)]
       return refusal
     })
     return { quota, refusals }
+  }
+
+  /** Whether old versions may decide about the additions. Far from the limit, no Kubo is asked about each of them. */
+  async #mayBeShort({ prefix, bytesMax }: TokenScope, use: Counts, additions: readonly Addition[], options: Abortable): Promise<boolean> {
+    if (bytesMax === null) return false
+    const wantedBytes = additions.reduce((sum, { size }) => sum + (size ?? 0), use.bytes)
+    return wantedBytes + (await this.#parts.keptVersions.bytesMaxOf(prefix, options)) >= bytesMax
+  }
+
+  async #kept(prefix: string, options: Abortable): Promise<Kept> {
+    const { keptVersions, usage } = this.#parts
+    const versions = await keptVersions.of(prefix, options)
+    if (versions.length === 0) return nothingKept
+    const successors = [...new Set(versions.flatMap(({ awaited }) => awaited))]
+    const sizes = await usage.bytesOf(prefix, successors)
+    const ownBytes = new Map(successors.map((cid, at) => [cid, sizes[at]]))
+    const bytesByCid = new Map<Cid, number>()
+    for (const { bytes, awaited } of versions) {
+      const largest = awaited.reduce((one, other) => ((ownBytes.get(other) ?? -1) > (ownBytes.get(one) ?? -1) ? other : one))
+      bytesByCid.set(largest, (bytesByCid.get(largest) ?? 0) + bytes)
+    }
+    const excessBytes = bytesByCid.entries().reduce((sum, [cid, bytes]) => sum + Math.max(0, bytes - (ownBytes.get(cid) ?? 0)), 0)
+    return { excessBytes, bytesByCid }
   }
 }
 
@@ -126,9 +167,12 @@ function without({ pins, bytes }: Counts, freed: readonly number[], { pinsMax, b
   return { pins: pins - credited.length, bytes: credited.reduce((left, size) => left - size, bytes) }
 }
 
-/** @param counts.rest what is used without the pins that the addition replaces */
+/**
+ * @param counts.rest what is used without the pins that the addition replaces
+ * @param counts.keptBytes the part of `used` that old versions cause
+ */
 function refusalOf(
-  { used, rest }: { readonly used: Counts; readonly rest: Counts },
+  { used, rest, keptBytes }: { readonly used: Counts; readonly rest: Counts; readonly keptBytes: number },
   { name, pinsMax, bytesMax }: TokenScope,
   { size, drops }: Addition
 ): ClusterError | undefined {
@@ -140,5 +184,6 @@ function refusalOf(
   if (bytesMax === null || (rest.bytes < bytesMax && rest.bytes + (size ?? 0) <= bytesMax)) return undefined
   const more = size === null ? '' : `, and this one has ${formatSize(size)}`
   const way = (size ?? 0) > bytesMax ? 'ask for a higher limit' : remedy
-  return refused(`the token ${name} allows ${formatSize(bytesMax)}, and its pins have ${shown('bytes', formatSize)}${more}: ${way}`)
+  const kept = keptBytes === 0 ? '' : `. Old versions count with ${formatSize(keptBytes)} until their new versions are complete or removed`
+  return refused(`the token ${name} allows ${formatSize(bytesMax)}, and its pins have ${shown('bytes', formatSize)}${more}: ${way}${kept}`)
 }

@@ -40,6 +40,7 @@
  * | `j/i/` pass, hash of a CID | empty: that pass has found the block intact, and all below it | tracker/scrub/scrub-marks.ts |
  * | `j/s/` cid bytes, mode | the size that this peer's Kubo has measured | copies/sizes.ts |
  * | `j/v/l/` old CID, space, new CID; `j/v/s` | empty: a pin and its new version; the pins for which these rows are complete | tracker/versions/version-links.ts |
+ * | `j/v/o/` old CID, space, new CID, space, prefix | empty: the old version may count for the quota of that prefix | features/customers/kept-versions.ts |
  * | `j/v/w/` cid bytes | for how long a new version has made no progress | tracker/versions/stalled-versions.ts |
  * | `j/m/`, `j/u/` prefix, 0xfe, cid bytes | what a pin counts for a prefix: measured, or not yet | features/customers/usage-rows.ts |
  * | `j/t/` prefix, `j/stamp` | their totals, and the state of the pinset that they are of | features/customers/usage-rows.ts |

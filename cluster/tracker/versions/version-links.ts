@@ -11,22 +11,25 @@ import { Recent } from '../../../src/runtime/recent.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { PinChange } from '../../state/draft.ts'
+import { requestsBeyond } from '../../state/indexes/request-rows.ts'
 import { nothing } from '../../state/pin-rows.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { isSameBytes, key, keyText, prefixRange } from '../../state/store/keys.ts'
 import type { Range, Store, WriteOp } from '../../state/store/store.ts'
+import type { Tokens } from '../../state/tables/tokens.ts'
 import { pinOfRow } from '../../state/tables/trash.ts'
 
 export interface VersionLinksParts {
   readonly store: Pick<Store, 'get' | 'rows' | 'write'>
-  readonly pinset: Pick<Pinset, 'get' | 'list' | 'trash' | 'count' | 'index' | 'hash' | 'onChange' | 'onReplaced'>
+  readonly pinset: Pick<Pinset, 'get' | 'list' | 'trash' | 'tokens' | 'count' | 'index' | 'hash' | 'onChange' | 'onReplaced'>
   /** Whether the tracker's record says that Kubo has the pin. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
   /** Aborted when the peer stops. */
   readonly signal: AbortSignal
 }
 
-interface Link {
+/** A CID and its new version. */
+export interface Link {
   readonly from: Cid
   readonly to: Cid
 }
@@ -64,6 +67,7 @@ export class VersionLinks {
   #lastWrite: Promise<void> = Promise.resolve()
   /** The links that were added while the worker runs, which it must not delete. */
   #added: Set<string> | undefined
+  #isRetained: (cid: Cid) => boolean = () => false
 
   constructor(parts: VersionLinksParts) {
     this.#parts = parts
@@ -85,6 +89,11 @@ export class VersionLinks {
     )
     subscriptions.defer(() => void (this.#stampAtEnd = this.#stamp))
     return subscriptions
+  }
+
+  /** Keeps the links from the CIDs for which `isRetained` is true, as if this peer had copies of them. It has one caller. */
+  retain(isRetained: (cid: Cid) => boolean): void {
+    this.#isRetained = isRetained
   }
 
   /** Resolves once no link of the applied pins is missing. */
@@ -125,7 +134,8 @@ export class VersionLinks {
     }
   }
 
-  #linksOfChange({ cid, before, after }: PinChange): readonly Link[] {
+  #linksOfChange(change: PinChange): readonly Link[] {
+    const { cid, before, after } = change
     if (before?.pinUpdate === after?.pinUpdate) return []
     const links = [...linksOf(before), ...linksOf(after)]
     if (!after?.pinUpdate || !hasRequests(after)) return links
@@ -133,7 +143,9 @@ export class VersionLinks {
     // may still have the only copy: at a former holder, or because it was completed a moment later.
     const replaced = this.#lastReplacements.get(after.pinUpdate)
     this.#lastReplacements.set(after.pinUpdate, cid)
-    return replaced === undefined ? links : [...links, { from: replaced, to: cid }]
+    // A customer always names the version that it replaces. The other pin may be another customer's, whose copy it must not keep.
+    if (replaced === undefined || customerOfUpdate(change, this.#parts.pinset.tokens) !== undefined) return links
+    return [...links, { from: replaced, to: cid }]
   }
 
   #add(links: readonly Link[]): void {
@@ -201,7 +213,7 @@ export class VersionLinks {
   /** Deletes the links of versions that have neither a pin nor a copy here. The versions before and after those are linked directly first. */
   async #prune(options: Abortable): Promise<Pause | undefined> {
     const { pinset, isRecorded } = this.#parts
-    const exists = async (cid: Cid): Promise<boolean> => (await pinset.get(cid)) !== undefined || isRecorded(cid)
+    const exists = async (cid: Cid): Promise<boolean> => this.#isRetained(cid) || (await pinset.get(cid)) !== undefined || isRecorded(cid)
     const obsolete: Link[] = []
     const added = new Set<string>()
     this.#added = added
@@ -227,6 +239,14 @@ export class VersionLinks {
       this.#added = undefined
     }
   }
+}
+
+/** The prefix of the token that has made a pin a new version with this change. `undefined` for any other change or caller. */
+export function customerOfUpdate({ before, after }: PinChange, { byName }: Pick<Tokens, 'byName'>): string | undefined {
+  if (!after?.pinUpdate || after.pinUpdate === before?.pinUpdate) return undefined
+  const newest = requestsBeyond(after, before).toSorted((one, other) => other.created - one.created)[0]
+  const prefix = newest && byName.get(newest.user)?.prefix
+  return prefix && newest.name.startsWith(prefix) ? prefix : undefined
 }
 
 function linksOf(pin: Pin | undefined): readonly Link[] {

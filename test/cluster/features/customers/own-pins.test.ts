@@ -29,6 +29,7 @@ test('a customer learns neither the address of a Kubo that is down, nor what the
     api,
     owners: { isUnder: () => false },
     pinsUnder: async () => 1,
+    isOldVersionOf: async () => false,
     nameProblemsUnder: () => [],
     isKuboUp: () => false,
     shortages,

@@ -61,6 +61,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
     }
   } as unknown as ClusterApi
   const callers = new Callers({
+    isOldVersionOf: async () => false,
     isCutOff: () => false,
     policy: () => ({}),
     isTokenRequired: () => false,
