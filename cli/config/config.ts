@@ -393,7 +393,7 @@ export const rows = {
       'auto_gc',
       orWord(flag, 'marked'),
       false,
-      'Collect garbage in the Kubo of this peer when three quarters of its space are in use. That deletes all blocks that are neither pinned nor in MFS, also those of other programs. With marked, only if Datastore.Spec.flotillaAutoGC is true in the configuration of that Kubo.',
+      'Collect garbage in the Kubo of this peer when three quarters of its space are in use. That deletes the blocks that are neither pinned nor in MFS: those stored through this peer after an hour, and those of other programs at once. With marked, only if Datastore.Spec.flotillaAutoGC is true in the configuration of that Kubo.',
       rare
     ),
     scrubIntervalMs: row(

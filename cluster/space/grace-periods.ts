@@ -134,8 +134,9 @@ export class GracePeriods {
   /** Call it with each batch of changes of the pinset. */
   onPins(changes: readonly PinChange[]): void {
     for (const { before, after } of changes) {
-      if (after !== undefined) this.#onPin(after, { isNew: before === undefined })
-      else if (before !== undefined) this.#onRemoval(before)
+      if (after === undefined && before !== undefined) this.#onRemoval(before)
+      // A change of holders keeps the date, and is no client's doing.
+      else if (after !== undefined && after.timestamp !== before?.timestamp) this.#onPin(after, { isNew: before === undefined })
     }
   }
 

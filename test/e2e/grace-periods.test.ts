@@ -84,7 +84,8 @@ test('an automatic collection frees a removed pin, and keeps what was just store
     block: await call('block/put', randomBytes(100)),
     patched: await call(`object/patch/add-link?arg=${folder}&arg=leaf&arg=${leaf}`),
     withoutPins: await imported('pin-roots=false'),
-    withoutRoots: await imported(''),
+    // Its header has the empty block in place of a root, which Kubo pins.
+    withoutRoot: await imported(''),
     atRest: ((await (await fetch(rest, { method: 'POST', body: formOf(randomBytes(300_000)) })).json()) as { cid: Cid }).cid
   }
   // In a list that Kubo pins, the first link would fail the collection, and a link to the missing node would too unless it is raw.

@@ -1,9 +1,6 @@
 /** The lease of an upload that a server sends to Kubo itself. Of an upload that pins, it also tells the peer what the client has uploaded. */
-import { type Lease, type LeaseApi, type LeaseKind, type LeaseOptions, leasedBlocksMax } from '../../../src/api/leases.ts'
-import { rawCid } from '../../../src/blocks/cids.ts'
-import type { Cid } from '../../../src/types.ts'
-import { FormParts } from '../../http/form-parts.ts'
-import { ArchiveBlocks } from '../pipeline/archive-blocks.ts'
+import type { Lease, LeaseApi, LeaseKind, LeaseOptions } from '../../../src/api/leases.ts'
+import { ImportedBlocks } from './imported-blocks.ts'
 import { cidsIn } from './named-cids.ts'
 
 export interface LeasedUpload extends LeaseOptions {
@@ -63,7 +60,7 @@ export class UploadLease implements Disposable {
     const lease = this.#lease
     if (this.#hasEnded || lease === undefined) return
     this.#hasEnded = true
-    const isCovered = this.#hasNamed && !this.#hasUnpinnedRoot
+    const isCovered = this.#hasNamed && !this.#hasUnpinnedRoot && (this.#archives?.areBelowRoots ?? true)
     if (isCovered || this.#archives?.keepBy(lease)) lease.markKnown()
     lease[Symbol.dispose]()
   }
@@ -81,45 +78,4 @@ function kindOf({ command, pins, changesMfs }: LeasedUpload): LeaseKind | undefi
   if (changesMfs) return 'mfs'
   if (!pins) return 'unpinned'
   return command === 'dag/import' ? 'import' : undefined
-}
-
-/** The blocks of the archives in a form. Their roots need not link to them, as in the parts of a large archive. */
-class ImportedBlocks {
-  readonly #form: FormParts
-  readonly #blocks: Cid[] = []
-  #file: { readonly archive: ArchiveBlocks; offset: number } | undefined
-  #files = 0
-  #isMalformed = false
-
-  constructor(boundary: string) {
-    this.#form = new FormParts(boundary, { onHead() {}, onPart: () => this.#beginFile(), onContent: bytes => this.#readContent(bytes) })
-  }
-
-  read(bytes: Buffer): void {
-    this.#form.read(bytes)
-  }
-
-  /** @returns whether the lease now stands for all of them */
-  keepBy(lease: Lease): boolean {
-    const [only, another] = (this.#files === 1 && this.#file?.archive.roots) || []
-    const root = another === undefined ? only : undefined
-    const isListed = this.#blocks.length <= leasedBlocksMax && !this.#isMalformed
-    if (root !== undefined) lease.keep(root, isListed ? this.#blocks : 'unknown')
-    // As raw blocks, so that nothing below them is walked.
-    else if (isListed) for (const cid of this.#blocks) lease.keep(rawCid(cid))
-    return root !== undefined || (isListed && this.#blocks.length > 0)
-  }
-
-  #beginFile(): void {
-    this.#files++
-    this.#file = { archive: new ArchiveBlocks(), offset: 0 }
-  }
-
-  #readContent(bytes: Buffer): void {
-    const file = this.#file
-    if (file === undefined || this.#blocks.length > leasedBlocksMax) return
-    file.archive.read(bytes, file.offset, ({ cid }) => void this.#blocks.push(cid))
-    file.offset += bytes.length
-    this.#isMalformed ||= file.archive.isMalformed
-  }
 }
