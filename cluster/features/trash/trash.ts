@@ -326,6 +326,6 @@ function countOf(requests: number): string {
 }
 
 /** An operator who names an owner has the scope of that owner too. */
-function isByCustomer({ scope, owner }: RestoreOptions & Scoped): boolean {
+function isByCustomer({ scope, owner }: OfOwner): boolean {
   return scope !== undefined && owner === undefined
 }
