@@ -33,6 +33,7 @@ const smokeTest = 'test/e2e/replication.test.ts'
 /** `npm test` leaves these out. */
 const slow = [
   'test/e2e/**',
+  'test/gc-stress/**',
   // Each command is a process.
   'test/cli/**',
   'test/docs/{backup-unit,client,https,import,operations,outputs,sites}.test.ts',

@@ -5,6 +5,7 @@ import { matchesGlob, resolve } from 'node:path'
 /** These run real daemons or a browser. In a run of all tests they come last, and get processor time to spare. */
 export const withDaemons = [
   'test/e2e/**',
+  'test/gc-stress/**',
   'test/cli/*.test.ts',
   'test/cli/{commands/secret,daemon/disk-space,daemon/timing,daemon/uncaught-errors}.test.ts',
   'test/cli/{install,state,up}/**',

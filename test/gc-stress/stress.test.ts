@@ -1,0 +1,10 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { testSeed } from '../support/long-run.ts'
+import { stress } from './stress.ts'
+
+test('members that collect all the time free garbage, and take nothing that a program can count on', { timeout: 600_000 }, async () => {
+  const findings = await stress({ seed: testSeed(), minutes: 0.6, collects: true, print: console.log })
+
+  assert.deepEqual(findings, [])
+})
