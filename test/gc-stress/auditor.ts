@@ -38,7 +38,7 @@ export class Auditor {
     this.reads++
     const members = debt.place ? [debt.place.member] : [...this.#members]
     const found = debt.place && (await cidAt(debt.place.member, debt.place.path))
-    if (debt.place && found !== debt.root.cid) return this.report(debt, debt.root, `its path leads to ${found ?? 'nothing'}`)
+    if (found !== undefined && found !== debt.root.cid) return this.report(debt, debt.root, `its path leads to ${found ?? 'nothing'}`)
     for (const part of debt.parts) {
       const damage = await damageOf(part, members)
       if (damage !== undefined) return this.report(debt, part, damage)
@@ -68,18 +68,22 @@ export class Auditor {
         .filter(({ endedAt, blocks }) => endedAt >= since && blocks > 0)
         .map(({ endedAt, tookMs, blocks }) => ({ at: endedAt, text: `(${member.name} has collected ${blocks} blocks in ${tookMs} ms)` }))
     )
-    return [...history.slice(-historyLinesMax), ...collections.slice(-historyLinesMax)]
+    return [...history.slice(0, 2), ...history.slice(2).slice(-historyLinesMax), ...collections.slice(-historyLinesMax)]
       .sort((one, other) => one.at - other.at)
       .map(({ at, text }) => `    ${this.#stampOf(at)} ${text}`)
   }
 }
 
-/** What a path in the MFS of a member leads to. Its Kubo is asked directly, because the peer keeps what the proxy has shown. */
-export async function cidAt({ kubo }: Member, path: string): Promise<string | undefined> {
-  // MFS ignores `offline` for its folders, and would search for a lost block for ever.
-  const call = { method: 'POST', signal: AbortSignal.timeout(60_000) }
-  const answer = await fetch(`${kubo.url}/api/v0/files/stat?arg=${path}&offline=true`, call).catch(() => undefined)
-  return ((await answer?.json()) as { Hash?: string } | undefined)?.Hash
+/**
+ * What a path in the MFS of a member leads to. Its Kubo is asked directly, because the peer keeps what the proxy has shown.
+ * @returns `null` if it leads nowhere, and `undefined` if MFS is busy, as with a fetch for another call
+ */
+export async function cidAt({ kubo }: Member, path: string): Promise<string | null | undefined> {
+  const call = { method: 'POST', signal: AbortSignal.timeout(5_000) }
+  const answer = await fetch(`${kubo.url}/api/v0/files/stat?arg=${path}&offline=true`, call)
+    .then(response => response.json() as Promise<{ Hash?: string }>) // An error has no hash.
+    .catch(() => undefined)
+  return answer && (answer.Hash ?? null)
 }
 
 async function damageOf({ cid, kind, name, fileBytes }: Content, members: Member[]): Promise<string | undefined> {

@@ -42,7 +42,7 @@ export interface Folder {
 export interface Step {
   readonly name: string
   /** A member gets few, many or none of the steps of a family. */
-  readonly family: 'upload' | 'upload without a pin' | 'mfs' | 'pin' | 'removal' | 'restore'
+  readonly family: 'upload' | 'upload without a pin' | 'mfs' | 'link' | 'pin' | 'removal' | 'restore'
   readonly isForCustomers: boolean
   /** @returns false if there was nothing to work on @throws CallError */
   run(client: Client): Promise<boolean>
@@ -51,7 +51,9 @@ export interface Step {
 export class CallError extends Error {}
 
 /** It only ends a call that hangs. */
-const callMs = 90_000
+const callMs = 120_000
+/** Calls wait for ever for lost content. The run has failed by then, and goes on only to find more. */
+const callAfterLossMs = 15_000
 
 export class Client {
   readonly world: World
@@ -180,7 +182,13 @@ export class Client {
     const fail = (cause: unknown): never => {
       throw new CallError(String(cause), { cause })
     }
-    const answer = await fetch(url, { ...request, headers, signal: AbortSignal.timeout(callMs) }).catch(fail)
+    const abort = new AbortController()
+    const beganAt = Date.now()
+    using _watching = setInterval(() => {
+      const limitMs = this.world.auditor.losses.length > 0 ? callAfterLossMs : callMs
+      if (Date.now() - beganAt > limitMs) abort.abort(new Error(`no answer in ${limitMs} ms`))
+    }, 1_000)
+    const answer = await fetch(url, { ...request, headers, signal: abort.signal }).catch(fail)
     const text = await answer.text().catch(fail)
     if (!answer.ok || !text.includes(expected) || /"Type":"error"|"PinErrorMsg":"[^"]/.test(text))
       fail(`${answer.status} ${text.trim().slice(-300)}`)

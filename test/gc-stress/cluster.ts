@@ -43,7 +43,7 @@ const storageMaxBytes = { nearlyFull: 10e9, short: 4e9 }
 /** A member that has grown by less is still at the level at which it began. */
 const growthBytesMax = 390e6
 /** Kubo reads each of them while it marks. */
-const tinyBlocks = 6_000
+const tinyBlocks = 10_000
 
 /** @param options.collects without it, `auto_gc` is off */
 export async function openCluster(random: Random, { collects }: { readonly collects: boolean }): Promise<Cluster> {

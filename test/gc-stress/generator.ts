@@ -11,7 +11,7 @@ import { pinSteps, removeUnowed } from './pin-steps.ts'
 import { storeSteps } from './store-steps.ts'
 
 const clientCount = 8
-const pauseMsMax = 6_000
+const pauseMsMax = 4_000
 /** The steps are dealt to the members anew, so that a long run tries many combinations. */
 const dealMs = 180_000
 const readinessMs = 150
@@ -50,14 +50,14 @@ export class Generator {
     const { members } = this.#world.cluster
     const stepsOf = new Map(members.map((member): [Member, Step[]] => [member, []]))
     for (const [family, steps] of Map.groupBy(this.#steps, step => step.family)) {
-      const [first, count] = [
-        random.below(members.length),
-        family === 'upload without a pin' ? random.pick([0, 1, 1, 2, 4]) : members.length
-      ]
-      const takers = [...members, ...members].slice(first, first + count).map(member => ({ member, share: random.pick([0.3, 0.6, 0.9]) }))
+      // Uploads without a pin keep blocks from being collected, so they are dealt sparingly. Every other step goes to some member.
+      const isSparse = family === 'upload without a pin'
+      const [first, count] = [random.below(members.length), isSparse ? random.pick([0, 1, 1, 2, 4]) : members.length]
+      const drawShare = () => (isSparse ? random.pick([0.15, 0.4, 1]) : random.pick([0.3, 0.6, 0.9]))
+      const takers = [...members, ...members].slice(first, first + count).map(member => ({ member, share: drawShare() }))
       for (const step of steps) {
         const chosen = takers.filter(({ share }) => random.chance(share))
-        for (const { member } of chosen.length > 0 ? chosen : takers.slice(0, 1)) stepsOf.get(member)?.push(step)
+        for (const { member } of chosen.length > 0 || isSparse ? chosen : takers.slice(0, 1)) stepsOf.get(member)?.push(step)
       }
     }
     this.#stepsOf = stepsOf
@@ -123,8 +123,9 @@ export class Generator {
     const weights: readonly (readonly [Step['family'], number])[] = [
       ['upload', 10],
       ['upload without a pin', hasRoom ? 20 : 0],
-      ['mfs', 25],
-      ['pin', 20],
+      ['mfs', 12],
+      ['link', 30],
+      ['pin', 25],
       ['restore', 15],
       ['removal', Math.round(45 * (pins.size / pinsWanted) ** 2)]
     ]

@@ -1,7 +1,7 @@
 /** The steps that change the MFS of a member, or ask for the CID of a folder in it. */
 import type { Cid } from '../../src/types.ts'
 import { cidAt } from './auditor.ts'
-import type { Client, Folder, Step } from './client.ts'
+import { CallError, type Client, type Folder, type Step } from './client.ts'
 import { bytesOf, type Content, formOf, partsOf, treeBytesOf } from './contents.ts'
 import type { Debt } from './ledger.ts'
 import { addOptions, file, filesOf, isLinkable, store } from './store-steps.ts'
@@ -13,9 +13,9 @@ const uploadMemoryMs = 3_000_000
 
 export const mfsSteps: readonly Step[] = [
   stepOf('files/write', 'mfs', write),
-  stepOf('files/cp', 'mfs', copy),
-  stepOf('files/stat', 'mfs', (client, folder) => show(client, folder, 'stat')),
-  stepOf('files/flush', 'mfs', (client, folder) => show(client, folder, 'flush')),
+  stepOf('files/cp', 'link', copy),
+  stepOf('files/stat', 'link', (client, folder) => show(client, folder, 'stat')),
+  stepOf('files/flush', 'link', (client, folder) => show(client, folder, 'flush')),
   stepOf('add to-files', 'mfs', (client, folder) => addToFiles(client, folder, true)),
   stepOf('add to-files without a pin', 'upload without a pin', (client, folder) => addToFiles(client, folder, false)),
   stepOf('files/rm', 'mfs', remove)
@@ -67,10 +67,11 @@ async function write(client: Client, folder: Folder): Promise<boolean> {
   const path = `${folder.path}/${name}`
   await client.ipfs(`files/write?arg=${path}&create=true`, '', formOf(bytesOf(name, fileBytes)))
   const cid = await cidAt(member, path)
+  if (cid === undefined) throw new CallError('MFS is too busy to name the written file')
   // Kubo has made the CID. Without one, the loss is reported below, and the name stands in for it.
   const root = world.ledger.intern({ cid: (cid ?? name) as Cid, kind: 'file', name, fileBytes, treeBytes: fileBytes, links: [] })
   const debt = await client.record(root, async () => enter(client, folder, root, [root]))
-  if (cid === undefined) world.auditor.report(debt, root, 'its path leads to nothing')
+  if (cid === null) world.auditor.report(debt, root, 'its path leads to nothing')
   return true
 }
 

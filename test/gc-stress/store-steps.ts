@@ -75,7 +75,7 @@ export async function store(client: Client, upload: Upload, isPinned: boolean, c
 }
 
 /** Mostly a new file, and sometimes one that has become garbage. Most files are small, and some take many seconds to copy. */
-export function file({ world, random }: Client, bytesMax: number = random.pick([2_000, 80_000, 160_000, 600_000])): Built {
+export function file({ world, random }: Client, bytesMax: number = random.pick([2_000, 70_000, 70_000, 70_000, 400_000])): Built {
   const { ledger, pins, trash, changing } = world
   const old = random.chance(0.15) ? random.any(trash) : undefined
   const isGarbage = (content: Content) =>
