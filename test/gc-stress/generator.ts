@@ -10,7 +10,6 @@ import { mfsSteps } from './mfs-steps.ts'
 import { pinSteps, removeUnowed } from './pin-steps.ts'
 import { storeSteps } from './store-steps.ts'
 
-const clientCount = 8
 const pauseMsMax = 4_000
 /** The steps are dealt to the members anew, so that a long run tries many combinations. */
 const dealMs = 180_000
@@ -38,7 +37,7 @@ export class Generator {
   }
 
   /** Returns when `isOver` and all running steps have ended. No pin is left that is not owed. */
-  async run(isOver: () => boolean, say: (text: string) => void): Promise<void> {
+  async run(clientCount: number, isOver: () => boolean, say: (text: string) => void): Promise<void> {
     const clients = Array.from({ length: clientCount }, () => new Client(this.#world, this.#random.fork(), this.#anyMember(this.#random)))
     this.#deal(say)
     using _dealing = setInterval(() => this.#deal(say), dealMs)
@@ -121,12 +120,12 @@ export class Generator {
     const unpinned = [...ledger.debts].filter(({ reason }) => reason === 'stored without a pin').length
     const hasRoom = unpinned < unpinnedMax.atStart + (unpinnedMax.perMinute * Math.min(Date.now() - this.#beganAt, 3_600_000)) / 60_000
     const weights: readonly (readonly [Step['family'], number])[] = [
-      ['upload', 10],
+      ['upload', 15],
       ['upload without a pin', hasRoom ? 20 : 0],
       ['mfs', 12],
-      ['link', 30],
+      ['link', 20],
       ['pin', 25],
-      ['restore', 15],
+      ['restore', 25],
       ['removal', Math.round(45 * (pins.size / pinsWanted) ** 2)]
     ]
     let drawn = random.below(weights.reduce((sum, [, weight]) => sum + weight, 0))

@@ -137,6 +137,7 @@ async function makeRoom(client: Client, folder: Folder): Promise<boolean> {
 
 async function beginChange(client: Client, folder: Folder): Promise<void> {
   await client.mayCheck([folder.shown])
+  if (folder.shown) client.world.ledger.note(folder.shown.root, `${folder.path} of ${folder.member.name} is about to change`)
   client.world.ledger.end(folder.shown)
   folder.shown = undefined
 }

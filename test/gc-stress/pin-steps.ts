@@ -91,7 +91,9 @@ function removalStep(name: string, call: (client: Client, pin: Pin) => Promise<u
 
 async function restore(client: Client): Promise<boolean> {
   const { ledger, trash } = client.world
-  const root = client.random.any(trash.filter(one => client.canPin(one) && partsOf(one).every(part => ledger.of(part).users === 0)))
+  const idle = trash.filter(one => client.canPin(one) && partsOf(one).every(part => ledger.of(part).users === 0))
+  // Much removed content is still owed for other reasons, and restoring that is no more than a pin.
+  const root = client.random.any(client.random.chance(0.8) ? idle.filter(one => !ledger.isOwed(one)) : idle)
   if (root === undefined) return false
   trash.splice(trash.indexOf(root), 1)
   await client.pin(root, async () => {

@@ -56,7 +56,8 @@ export async function stress({ seed, minutes, collects, print }: StressOptions):
       say(progressOf(world, generator))
     }
   }
-  await Promise.all([watch(), generator.run(() => isOver, say)])
+  // A long run can take its time, and leaves the processor to others.
+  await Promise.all([watch(), generator.run(minutes > 10 ? 4 : 8, () => isOver, say)])
   const findings = members.filter(member => !hasCollectedEnough(member)).map(({ name }) => `${name} has hardly collected`)
   say('the load has ended')
   findings.push(...(await checkAtEnd(world, { collects })))
