@@ -231,6 +231,27 @@ const scenarios: Readonly<Record<string, (session: Session) => Promise<void>>> =
     await s.transfer(`dag/export?arg=${await listOf([hole.cid, root.cid].map(rawCid))}&offline=true&local-only=true`, cidsIn)
     await s.ask(`refs?arg=${await listOf(blocksOf(root).map(({ cid }) => rawCid(cid)))}`)
   },
+  async 'a local walk ends at the first missing block'(s) {
+    const [whole, partial] = prefetched.tree.links as [Block, Block, ...Block[]]
+    await s.put(prefetched.tree, ...blocksOf(whole), partial, leafOf(partial))
+    for (const { cid } of [whole, prefetched.tree, leafOf(whole), absent])
+      await s.ask(`refs?arg=${cid}&recursive=true&unique=true&offline=true`)
+    for (const { cid } of [partial, absent]) await s.ask(`dag/get?arg=${cid}&offline=true`, ({ status }) => status)
+  },
+  async 'a pinned list keeps its blocks by their multihash, and not what they link to'(s) {
+    const [root, other] = prefetched.backlog.slice(2) as [Block, Block, ...Block[]]
+    const list = blockOf(encode([root, leafOf(other), absent].map(({ cid }) => cborLink(rawCid(cid)))), 0x71)
+    const collectAndLook = async () => {
+      await s.ask(collect, ({ lines, lateError }) => [lateError, lines.filter(line => 'Error' in line)])
+      for (const { cid } of [root, other].flatMap(blocksOf)) await s.ask(`block/stat?arg=${cid}&offline=true`)
+    }
+    await s.put(...[root, other].flatMap(blocksOf))
+    await s.transfer('block/put?cid-codec=dag-cbor&pin=true', String, [list.bytes])
+    await s.ask(`pin/ls?arg=${list.cid}&type=recursive&names=true`)
+    await collectAndLook()
+    await s.ask(`pin/rm?arg=${list.cid}`)
+    await collectAndLook()
+  },
   async 'a pin has its missing block on the wantlist, and goes on when that is put'(s) {
     const block = leafOf(prefetched.largeBlocks)
     const pin = s.begin(`pin/add?arg=${block.cid}`)

@@ -20,6 +20,7 @@ export interface Request extends Call {
 type Command = (kubo: ModelKubo, request: Request) => Promise<void> | void
 
 const progressMs = 500
+const dagCborCodec = 0x71
 
 /** A command throws `CommandError` for an error that Kubo would send. */
 export const commands: Readonly<Record<string, Command>> = {
@@ -49,7 +50,7 @@ export const commands: Readonly<Record<string, Command>> = {
     emit({ Pins: roots.map(({ cid }) => cid) })
   },
   async 'pin/rm'(kubo, request) {
-    const { cid } = argumentOf(kubo, request)
+    const cid = request.query.get('arg')?.replace('/ipfs/', '') as Cid // peers always name it
     await kubo.unpin(cid, request)
     request.emit({ Pins: [cid] })
   },
@@ -87,19 +88,25 @@ export const commands: Readonly<Record<string, Command>> = {
   },
   'bitswap/wantlist': (kubo, { emit }) => emit({ Keys: [...kubo.wants].map(({ cid }) => ({ '/': cid })) }),
   /** Only as peers use it: for an overdue block, or a list of blocks. The next three commands take such a list, or give its blocks. */
-  'block/put'(kubo, request) {
+  async 'block/put'(kubo, request) {
     const { query, file, emit } = request
     if (kubo.isDiskFull) throw new CommandError('write /data/blocks/temp: no space left on device')
     const cidWith = (codec: number) => blockCidOf(withCodec(codec, Uint8Array.of(0x12, 32, ...hash('sha256', file, 'buffer'))))
+    const list = () => ({ bytes: file, links: linksOf({ cid: cidWith(dagCborCodec), bytes: file }) })
+    if (query.get('cid-codec') === 'dag-cbor' && query.get('pin') === 'true') {
+      await kubo.pinList(cidWith(dagCborCodec), list(), request)
+      return emit({ Key: cidWith(dagCborCodec), Size: file.length })
+    }
     if (query.has('cid-codec')) {
       const block = kubo.blockOf(cidWith(Number(query.get('cid-codec'))))
       kubo.put(block, request)
       return emit({ Key: block.cid, Size: file.length })
     }
-    kubo.lists.set(cidWith(rawCodec), { bytes: file, links: linksOf({ cid: cidWith(0x71), bytes: file }) })
+    kubo.lists.set(cidWith(rawCodec), list())
     emit({ Key: cidWith(rawCodec), Size: file.length })
   },
   async refs(kubo, request) {
+    if (request.query.get('recursive') === 'true') return walkLocally(kubo, request)
     const { links } = await listOf(kubo, request)
     // Peers name a list twice only to evict the key cache, and no such block exists.
     if (request.query.getAll('arg').length === 2) {
@@ -210,6 +217,25 @@ export const commands: Readonly<Record<string, Command>> = {
 
 function argumentOf(kubo: ModelKubo, { query }: Request): Block {
   return kubo.blockOf(query.get('arg') ?? '')
+}
+
+/** As `refs` with `recursive`, `unique` and `offline`: depth first, without the roots, and up to the first missing block of each. */
+async function walkLocally(kubo: ModelKubo, request: Request): Promise<void> {
+  const roots = request.query.getAll('arg').map(path => kubo.blockOf(path))
+  const seen = new Set<Block>()
+  const walk = ({ links }: Block): boolean =>
+    links.every(block => {
+      if (seen.has(block)) return true
+      if (!kubo.blocks.has(block.cid)) return false
+      seen.add(block)
+      request.emit({ Ref: block.cid, Err: '' })
+      return walk(block)
+    })
+  await kubo.work(kubo.blockMs * kubo.diskTimeShare, request)
+  for (const root of roots) {
+    if (!kubo.blocks.has(root.cid)) request.emit({ Ref: '', Err: notFound(root.cid) })
+    else if (!walk(root)) request.emit({ Ref: '', Err: 'failed to fetch all nodes' })
+  }
 }
 
 /** A list that a garbage collection has taken is nowhere, so Bitswap waits for it until the client leaves. */

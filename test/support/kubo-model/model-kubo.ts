@@ -11,6 +11,12 @@ export interface KuboPin {
   readonly name: string
 }
 
+/** A DAG-CBOR array of CIDs. */
+export interface BlockList {
+  readonly bytes: Uint8Array
+  readonly links: readonly Cid[]
+}
+
 /** A call of the RPC API. */
 export interface Call {
   /** The name of the peer that has made it; `null` for a person or for Kubo itself. */
@@ -62,8 +68,8 @@ export class ModelKubo {
   readonly pins = new Map<Cid, KuboPin>()
   /** Pins that a second `pin/add` has removed, and makes again if it ends well. */
   readonly suspendedPins = new Map<Cid, KuboPin>()
-  /** Blocks that list other blocks, by their keys. */
-  readonly lists = new Map<string, { readonly bytes: Uint8Array; readonly links: readonly Cid[] }>()
+  /** Blocks that list other blocks, by their keys. A pinned one keeps those of its blocks that are here. */
+  readonly lists = new Map<string, BlockList>()
   /** One entry for each read that waits for a block. */
   readonly wants = new Set<{ readonly cid: Cid }>()
   /** Peer ids of the connected nodes. */
@@ -82,6 +88,8 @@ export class ModelKubo {
   /** Number of blocks that fit on the disk. */
   blocksMax = Number.POSITIVE_INFINITY
   storageMaxBytes = 10_000_000_000
+  /** The size of pinned content that the test has no blocks for. */
+  ballastBytes = 0
   /** Time in which one block arrives. */
   blockMs = 1
   /** The time to walk over a stored block, or to list the pins, as a share of `blockMs`. */
@@ -125,7 +133,7 @@ export class ModelKubo {
   }
 
   get repoBytes(): number {
-    return this.#parts.repoBytes(this)
+    return this.#parts.repoBytes(this) + this.ballastBytes
   }
 
   /** @param path a CID, with or without `/ipfs/` */
@@ -224,6 +232,19 @@ export class ModelKubo {
     }
   }
 
+  /** As `block/put` with `pin=true`, which neither reads nor fetches what the block links to. */
+  async pinList(cid: Cid, list: BlockList, call: Call): Promise<void> {
+    using _lock = await this.#pinLock(call)
+    this.lists.set(keyOf(cid), list)
+    this.pins.set(cid, { mode: 'recursive', name: '' })
+    this.#parts.onChange(this, call)
+  }
+
+  /** The CIDs of the lists that are pinned. */
+  get pinnedLists(): readonly Cid[] {
+    return this.lists.size === 0 ? [] : [...this.pins.keys()].filter(cid => this.lists.has(keyOf(cid)))
+  }
+
   /** As `pin/update` with `unpin=false`. It reads the blocks that only one of the versions has. */
   async update(from: Cid, to: Cid, call: Call): Promise<void> {
     using _lock = await this.#pinLock(call)
@@ -257,13 +278,17 @@ export class ModelKubo {
     try {
       while (this.#lockHolders > 0) await this.work(wantMs, call)
       await this.work(this.collectionMs, call)
-      const roots = [...this.pins].flatMap(([cid, { mode }]) => (mode === 'recursive' ? this.blockOf(cid) : []))
+      const { pinnedLists } = this
+      const roots = [...this.pins].flatMap(([cid, { mode }]) =>
+        mode === 'recursive' && !pinnedLists.includes(cid) ? this.blockOf(cid) : []
+      )
       const unreadable = roots.flatMap(root => blocksOf(root).find(block => block.links.length > 0 && !this.canRead(block))?.cid ?? [])
       if (unreadable.length > 0) return { removed: [], unreadable }
       const kept = new Set([...this.pins.keys(), ...roots.flatMap(blocksOf).map(({ cid }) => cid)])
-      const removed = [...this.blocks.keys()].filter(cid => !kept.has(cid))
+      const listed = new Set<string>(pinnedLists.map(keyOf).flatMap(key => [key, ...(this.lists.get(key)?.links ?? [])]))
+      const removed = [...this.blocks.keys()].filter(cid => !kept.has(cid) && !(listed.size > 0 && listed.has(keyOf(cid))))
       for (const cid of removed) this.blocks.delete(cid)
-      this.lists.clear()
+      for (const key of this.lists.keys()) if (!listed.has(key)) this.lists.delete(key)
       this.#parts.onChange(this, call)
       return { removed, unreadable }
     } finally {
