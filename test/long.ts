@@ -95,7 +95,8 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.seeds),
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'regions'),
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'replacements'),
-    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'space')
+    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'space'),
+    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'collections')
   ],
   properties: () =>
     testFiles(/^import .*(\/fast-check\.ts'|\b(testSeed|seededRandom|givenSeed|inputCount)\b)/m, {

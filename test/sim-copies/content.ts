@@ -72,24 +72,33 @@ export const blocksByCid: ReadonlyMap<string, Block> = new Map(contents.flatMap(
 /** By {@link keyOf}. */
 const blocksByKey: ReadonlyMap<string, Block> = new Map(blocksByCid.values().map(block => [keyOf(block.cid), block]))
 
-const spareBlocks = new Map<string, Block>()
+/** The blocks that are made during a run, by their CIDs and by {@link keyOf}. */
+const laterBlocks = new Map<string, Block>()
 
 /** A peer whose disk is full looks for its spare block before it collects. */
 export function addSpareBlock(peer: PeerId): void {
   const block = spareBlockOf(peer)
-  spareBlocks.set(block.cid, { ...block, name: `spare block of ${peer}`, links: [] })
+  laterBlocks.set(block.cid, { ...block, name: `spare block of ${peer}`, links: [] })
+}
+
+/** Makes a leaf, or a node that is padded like the roots of {@link sizedFiles}. */
+export function newBlock(name: string, links: readonly Block[] = []): Block {
+  const made = links.length === 0 ? raw(name) : file(name, links, Buffer.from(name.padEnd(600, '.')))
+  const known = laterBlocks.get(made.cid) ?? made
+  laterBlocks.set(known.cid, known).set(keyOf(known.cid), known)
+  return known
 }
 
 /** The parts of a Kubo that knows only this content. Each block counts as 1,000 bytes of its repository. */
 export const simulatedContent: Pick<ModelKuboParts, 'blockOf' | 'repoBytes'> = {
   blockOf: cid =>
-    blocksByCid.get(cid) ?? blocksByKey.get(cid) ?? spareBlocks.get(cid) ?? assert.fail(`the simulation has no content ${cid}`),
+    blocksByCid.get(cid) ?? blocksByKey.get(cid) ?? laterBlocks.get(cid) ?? assert.fail(`the simulation has no content ${cid}`),
   repoBytes: ({ blocks }) => 1_000 * blocks.size
 }
 
 /** Replaces the CIDs in `text` by the names of their blocks. */
 export function withNames(text: string): string {
-  return text.replace(/baf[a-z2-7]{56}/g, cid => blocksByCid.get(cid)?.name ?? cid)
+  return text.replace(/baf[a-z2-7]{56}/g, cid => (blocksByCid.get(cid) ?? laterBlocks.get(cid))?.name ?? cid)
 }
 
 function version(number: number): Block {

@@ -48,6 +48,8 @@ export type Invariant =
   | 'small uploads keep working'
   | 'work is not repeated'
   | 'garbage is collected'
+  | 'an automatic collection takes nothing that a program counts on'
+  | 'the list of a collection does not stay pinned'
   | 'no unexpected error'
 
 /** A read barrier, and some calls. */

@@ -268,7 +268,7 @@ export class Member {
       demotesSilentVoters: true,
       scrubIntervalMs: 86_400_000,
       massRemovalThreshold: 0,
-      autoGc: plan.ending === 'small disks',
+      autoGc: plan.ending === 'small disks' || plan.ending === 'collections',
       name: this.name,
       version: '1.0.0',
       dataFolder: name,

@@ -39,7 +39,8 @@ export const profiles: Readonly<Record<string, readonly Fault[]>> = {
   calm: [],
   regions: faults,
   replacements: faults,
-  space: []
+  space: [],
+  collections: []
 }
 
 /** The profiles that `archive.ts` runs. */
@@ -88,10 +89,13 @@ export interface Plan {
     | 'regions'
     | 'replacements'
     | 'small disks'
+    | 'collections'
   /** The region of each peer. Without it they have no tags. */
   readonly regions?: readonly string[]
   /** Where the ending with sick members begins in its list, so that a few seeds have all sicknesses. */
   readonly firstSickness?: number
+  /** Whether the ending with collections outlasts the hour for which blocks without a pin are kept. */
+  readonly lastsHours?: boolean
   /** Each step is one of these. Some are here several times. */
   readonly kinds: readonly (Call | Fault)[]
 }
@@ -148,4 +152,12 @@ export function withReplacements(plan: Plan): Plan {
 /** The plan with small disks and automatic collections. Its ending causes the outages itself. */
 export function withSmallDisks(plan: Plan): Plan {
   return { ...plan, steps: 0, peers: 4, isKuboShared: false, repinDelayMs: 30_000, ending: 'small disks' }
+}
+
+/** The plan in which members collect all the time. Its ending makes all calls and restarts itself. */
+export function withCollections(plan: Plan, random: Random, seed: number): Plan {
+  const unpinDelayMs = random.pick([0, 0, 20_000])
+  // Hours of virtual time take half a minute, so few seeds have them.
+  const hours = seed % 20 === 0 && { lastsHours: true, peers: 3 }
+  return { ...plan, ...hours, steps: 0, files: 0, isKuboShared: false, repinDelayMs: 600_000, unpinDelayMs, ending: 'collections' }
 }

@@ -112,3 +112,15 @@ test('small disks take more than their capacity through outages, and no content 
   assert.equal(failure, null, `npm run sim:copies -- --profile space --seed 1: ${failure?.invariant}, ${failure?.message}`)
   assert.ok(counts['collections on small disks'] && counts['outages with a repair'], JSON.stringify(counts))
 })
+
+// Evidence for: Collect garbage
+test('members that collect all the time keep what new versions, uploads and restores count on, and free the rest', async () => {
+  const happened = new Set<string>()
+  for (const seed of [1, 2, 4, 11]) {
+    const { failure, counts } = await correct.simulate(seed, { profile: 'collections' })
+    assert.equal(failure, null, `npm run sim:copies -- --profile collections --seed ${seed}: ${failure?.invariant}, ${failure?.message}`)
+    for (const what of Object.keys(counts)) happened.add(what)
+  }
+  const expected = ['collected blocks', 'pin and removal', 'restores during a collection', 'restarts']
+  assert.deepEqual(new Set(expected).difference(happened), new Set())
+})

@@ -17,11 +17,13 @@ import { Archive, archivePlan, isArchive } from './archive.ts'
 import { runBalance } from './balances.ts'
 import { runBrokenMember } from './broken-member.ts'
 import { Clients } from './clients.ts'
+import { runCollections } from './collections.ts'
 import { AgreedLog } from './consensus.ts'
 import { files, simulatedContent, smallFiles, withNames } from './content.ts'
 import { runCorruption } from './corruption.ts'
 import { Faults } from './faults.ts'
 import { type Invariant, Invariants } from './invariants.ts'
+import { KeptBlocks } from './kept-blocks.ts'
 import { Member } from './member.ts'
 import {
   type Call,
@@ -31,6 +33,7 @@ import {
   planOf,
   sequels,
   trashCalls,
+  withCollections,
   withEnding,
   withHolds,
   withRegions,
@@ -74,6 +77,7 @@ export async function simulate(seed: number, { profile = 'all', ticks, trace }: 
   const drawn = planOf(random, profile)
   if (profile === 'replacements') return { seed, ...(await new World(withReplacements(drawn), random, trace).run()) }
   if (profile === 'space') return { seed, ...(await new World(withSmallDisks(drawn), random, trace).run()) }
+  if (profile === 'collections') return { seed, ...(await new World(withCollections(drawn, random, seed), random, trace).run()) }
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
   const ended = profile === 'regions' ? withRegions(drawn, random) : withEnding(plan, seed)
   const world = new World({ ...ended, steps: ticks ?? plan.steps }, random, trace)
@@ -93,6 +97,8 @@ export class World {
   /** A node outside the cluster that has content for a while. */
   readonly provider: ModelKubo
   readonly invariants: Invariants
+  /** Only in the profile `collections`. */
+  readonly keptBlocks: KeptBlocks | undefined
   /** It has its own content, Kubos, scenario and checks. */
   readonly archive: Archive | undefined
   readonly #trace: RunOptions['trace']
@@ -127,7 +133,7 @@ export class World {
           clock,
           swarm: swarmOf(swarm),
           ...simulatedContent,
-          onChange: (...change) => this.invariants.kuboChanged(...change)
+          onChange: (...change) => (this.keptBlocks ?? this.invariants).kuboChanged(...change)
         })
       kubo.blockMs = random.pick([2, 20, 400])
       kubo.collectionMs = random.pick([5, 3_000])
@@ -140,6 +146,7 @@ export class World {
           this.note(`${name} > ${kubo.id} ${path}: ${outcome}`)
           if (archive) return
           this.invariants.kuboAnswered(kubo, path)
+          if (outcome !== 'ok') this.keptBlocks?.callFailed(name, path)
           if (/^(refs\?arg=\w+$|dag\/import)/.test(path) && outcome === 'ok')
             this.count(path.startsWith('refs') ? 'prefetched rounds' : 'imports of blocks')
           if (path.startsWith('repo/gc') && plan.ending === 'small disks') this.count('collections on small disks')
@@ -160,11 +167,15 @@ export class World {
         onFailure,
         note: line => this.note(line),
         reaches: (from, to) => this.reaches(from, to),
-        onCommit: changes => archive || this.invariants.committed(changes),
+        onCommit: changes => {
+          if (!archive) this.invariants.committed(changes)
+          this.keptBlocks?.committed(changes)
+        },
         onApplied: cids => archive || this.invariants.applied(cids)
       }
     )
     this.invariants = new Invariants(this)
+    this.keptBlocks = plan.ending === 'collections' ? new KeptBlocks(this) : undefined
   }
 
   reaches(from: PeerId, to: PeerId): boolean {
@@ -253,6 +264,7 @@ export class World {
     this.note(JSON.stringify(plan))
     await Promise.all(this.members.map(member => member.start()))
     await clock.sleep(3_000)
+    if (this.keptBlocks) return runCollections(this, steps, this.keptBlocks)
     let [member, content] = [this.members[0] as Member, contents[0] as Block]
     for (const content of contents) {
       this.provider.add(content, null)

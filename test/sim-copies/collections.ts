@@ -1,0 +1,135 @@
+/**
+ * The profile `collections`: every member is short of space or nearly full, so each unpin starts an automatic collection. Sites change
+ * meanwhile, and peers restart. In the end a nearly full member must free its garbage beside a client that could keep it from that.
+ */
+import type { Random } from '../sim/random.ts'
+import { blocksOf } from '../support/kubo-model/blocks.ts'
+import { newBlock } from './content.ts'
+import { hourMs, type KeptBlocks, minuteMs } from './kept-blocks.ts'
+import type { Member } from './member.ts'
+import { Owner } from './owner.ts'
+import { Site, type SiteChange, siteChanges } from './site.ts'
+import type { World } from './world.ts'
+
+export const hindrances = [
+  'uploads of a customer',
+  'dead pins of a customer',
+  'a dead pin of the operator',
+  'a stream of versions'
+] as const
+
+/** The sites take a few percent of this, so a member stays as full as it begins. */
+const limitBytes = 8_000_000
+const changesMs = 3 * minuteMs
+/** A nearly full member frees garbage within this time, unless it must wait for an hour. */
+const freeingMs = 10 * minuteMs
+/** A list is pinned for one collection. A peer that was killed in it removes the list after its start. */
+const listMs = 5 * minuteMs
+
+export async function runCollections(world: World, random: Random, kept: KeptBlocks): Promise<void> {
+  const nearlyFullShare = random.pick([0, 0.4, 1])
+  for (const kubo of world.kubos) {
+    const ballastBytes = (random.chance(nearlyFullShare) ? 0.905 : 0.77) * limitBytes
+    const [blockMs, collectionMs] = [random.pick([100, 1_000, 3_000]), random.pick([200, 3_000, 8_000])]
+    Object.assign(kubo, { storageMaxBytes: limitBytes, ballastBytes, blockMs, diskTimeShare: 20 / blockMs, collectionMs })
+    world.note(`${kubo.id} uses ${(100 * ballastBytes) / limitBytes} % of its space`)
+  }
+  for (const member of world.members) Object.assign(member, { lagMs: random.pick([3, 3, 1_500]), latencyMs: random.pick([0, 0, 300]) })
+  for (const member of world.members) world.spawn(watchLists(world, member))
+  const operator = new Owner({ world, kept, random: random.fork() })
+  const customer = await operator.addCustomer()
+  const hasRestarts = random.chance(0.5)
+  await changeSites(world, random, { owners: [operator, operator, customer], hasRestarts })
+  // A peer that has restarted no longer knows which blocks were uploaded.
+  const waitMs = Math.max(0, Math.max(operator.uploadedMs, hasRestarts ? customer.uploadedMs : -hourMs) + hourMs - world.agenda.now)
+  if (waitMs > 0 && !world.plan.lastsHours) return
+  await world.clock.sleep(waitMs)
+  await requireFreeing(world, random, { operator, customer })
+  const hasList = () => world.kubos.some(({ pinnedLists }) => pinnedLists.length > 0)
+  await world.until(() => !hasList(), { limitMs: 2 * listMs, everyMs: 1_000 })
+}
+
+async function changeSites(world: World, random: Random, { owners, hasRestarts }: { owners: readonly Owner[]; hasRestarts: boolean }) {
+  const { agenda, clock, plan } = world
+  const hasUploads = random.chance(0.5)
+  const changes = siteChanges.filter(change => (hasUploads || !change.startsWith('upload')) && random.chance(0.6))
+  const endMs = agenda.now + changesMs
+  const slowOwner = plan.lastsHours ? random.below(owners.length) : undefined
+  let isOver = false
+  const restarts = hasRestarts && restartPeers(world, random.fork(), () => isOver)
+  const sites = owners.map(async (owner, number) => {
+    const own = random.fork()
+    const site = new Site({ world, owner, random: own }, `site-${number}`)
+    const draw = (): SiteChange => own.any(changes) ?? 'pin and removal'
+    if (number === slowOwner) return site.change('fetch of more than an hour').then(() => (isOver = true))
+    while (slowOwner === undefined ? agenda.now < endMs : !isOver) {
+      await site.change(draw())
+      await world.until(() => isOver, { limitMs: own.between(1, plan.lastsHours ? 20 * minuteMs : 15_000), everyMs: 1_000 })
+    }
+    return undefined
+  })
+  await Promise.all(sites)
+  isOver = true
+  await restarts
+  await clock.sleep(1_000)
+}
+
+/** One peer at a time is stopped or killed, preferably during its collection. */
+async function restartPeers(world: World, random: Random, isOver: () => boolean): Promise<void> {
+  const { clock, members, plan } = world
+  while (!(await world.until(isOver, { limitMs: random.between(10_000, plan.lastsHours ? 30 * minuteMs : minuteMs), everyMs: 1_000 }))) {
+    const member = members.find(({ kubo }) => kubo.isCollecting) ?? (random.any(members) as Member) // there are at least three
+    world.note(`restart of ${member.id}`)
+    world.count('restarts')
+    if (random.chance(0.5)) member.kill()
+    else await member.stop()
+    await clock.sleep(random.between(1, 10_000))
+    await member.start()
+  }
+}
+
+/** The removal of a large pin leaves a member nearly full of garbage. */
+async function requireFreeing(world: World, random: Random, { operator, customer }: { operator: Owner; customer: Owner }): Promise<void> {
+  const { clock, members } = world
+  const member = random.any(members) as Member // there are at least three
+  const { kubo } = member
+  const hindrance = random.pick(hindrances)
+  const garbage = newBlock(
+    'garbage',
+    Array.from({ length: 40 }, (_, number) => newBlock(`garbage-${number}`))
+  )
+  const limits = { limitMs: freeingMs, everyMs: 1_000 }
+  world.note(`${member.id} is to free garbage beside ${hindrance}`)
+  kubo.add(garbage, { mode: 'recursive', name: '' })
+  await member.peer?.pin(garbage.cid, { isUploaded: true, replicationMin: 1, replicationMax: 1, userAllocations: [member.id] })
+  kubo.change(() => Object.assign(kubo, { storageMaxBytes: 700_000, ballastBytes: 0.91 * 700_000 - 1_000 * kubo.blocks.size }))
+  // Other garbage may go first, and must not end the shortage.
+  using _full = clock.every(500, () => (kubo.ballastBytes += Math.max(0, 0.91 * kubo.storageMaxBytes - kubo.repoBytes)))
+  const isFreed = () => blocksOf(garbage).every(block => !kubo.canRead(block))
+  const site = new Site({ world, owner: operator, random: random.fork() }, 'stream')
+  const hinder = {
+    'uploads of a customer': (number: number) => customer.upload([newBlock(`unpinned-${number}`)], member),
+    'dead pins of a customer': (number: number) => customer.pin(newBlock(`dead-${number}`)),
+    'a dead pin of the operator': async (number: number) => number === 0 && operator.pin(newBlock('dead')),
+    'a stream of versions': () => site.change('pin and removal')
+  }[hindrance]
+  await hinder(0)
+  await operator.unpin(garbage)
+  const hindering = (async () => {
+    for (let number = 1; !isFreed(); number++) await Promise.all([hinder(number), clock.sleep(20_000)])
+  })()
+  world.spawn(hindering)
+  if (!(await world.until(isFreed, limits)))
+    world.fail('garbage is collected', `${member.id} is nearly full, and keeps garbage beside ${hindrance}`)
+  world.count(`garbage freed beside ${hindrance}`)
+}
+
+async function watchLists(world: World, member: Member): Promise<void> {
+  let sinceMs = new Map<string, number>()
+  for (;;) {
+    await world.clock.sleep(1_000)
+    sinceMs = new Map(member.kubo.pinnedLists.map(cid => [cid, sinceMs.get(cid) ?? world.agenda.now]))
+    for (const [cid, ms] of sinceMs)
+      if (world.agenda.now - ms > listMs) world.fail('the list of a collection does not stay pinned', `${member.kubo.id} still has ${cid}`)
+  }
+}
