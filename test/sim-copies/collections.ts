@@ -41,7 +41,7 @@ export async function runCollections(world: World, random: Random, kept: KeptBlo
   const hasRestarts = random.chance(0.5)
   await changeSites(world, random, { owners: [operator, operator, customer], hasRestarts })
   // A peer that has restarted no longer knows which blocks were uploaded.
-  const waitMs = Math.max(0, Math.max(operator.uploadedMs, hasRestarts ? customer.uploadedMs : -hourMs) + hourMs - world.agenda.now)
+  const waitMs = hasRestarts ? Math.max(0, operator.uploadedMs + hourMs - world.agenda.now) : 0
   if (waitMs > 0 && !world.plan.lastsHours) return
   await world.clock.sleep(waitMs)
   await requireFreeing(world, random, { operator, customer })

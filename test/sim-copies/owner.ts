@@ -41,7 +41,7 @@ export class Owner {
   }
 
   async pin(root: Block, options: PinCall = {}): Promise<void> {
-    const name = `${this.isCustomer ? customerPrefix : ''}${root.name}`
+    const name = `${this.#prefix}${root.name}`
     await this.#call(`pin ${root.cid}`, api => api.pin(root.cid, { name, replicationMin: 1, replicationMax: 1, ...options }))
   }
 
@@ -63,14 +63,21 @@ export class Owner {
   async upload(blocks: readonly Block[], at?: Member): Promise<void> {
     const { world, kept } = this.#parts
     const store = async (_: ClusterApi, { peer, kubo }: Member) => {
-      using _permit = await peer?.uploads.admit('rest', { isUnpinned: true })
+      using lease = await peer?.uploads.lease('unpinned', { prefix: this.#prefix })
       kubo.change(() => {
         for (const { cid } of blocks) kubo.blocks.set(cid, 'readable')
       })
+      // The servers name only the roots of what they have stored.
+      for (const block of blocks) if (!blocks.some(({ links }) => links.includes(block))) lease?.keep(block.cid)
+      lease?.markKnown()
       kept.uploaded(kubo, blocks, { isOfCustomer: this.isCustomer })
       this.uploadedMs = world.agenda.now
     }
     await this.#call(`upload ${blocks.map(({ cid }) => cid).join(' ')}`, store, at)
+  }
+
+  get #prefix(): string {
+    return this.isCustomer ? customerPrefix : ''
   }
 
   async #call<T>(what: string, call: (api: ClusterApi, member: Member) => Promise<T>, at?: Member): Promise<T> {
