@@ -3,7 +3,7 @@
  * meanwhile, and peers restart. In the end a nearly full member must free its garbage beside a client that could keep it from that.
  */
 import type { Random } from '../sim/random.ts'
-import { blocksOf } from '../support/kubo-model/blocks.ts'
+import { type Block, blocksOf } from '../support/kubo-model/blocks.ts'
 import { newBlock } from './content.ts'
 import { hourMs, type KeptBlocks, minuteMs } from './kept-blocks.ts'
 import type { Member } from './member.ts'
@@ -11,9 +11,11 @@ import { Owner } from './owner.ts'
 import { Site, type SiteChange, siteChanges } from './site.ts'
 import type { World } from './world.ts'
 
-export const hindrances = [
+const hindrances = [
   'uploads of a customer',
+  'uploads of the operator',
   'dead pins of a customer',
+  'a trickling pin of a customer',
   'a dead pin of the operator',
   'a stream of versions'
 ] as const
@@ -90,14 +92,11 @@ async function restartPeers(world: World, random: Random, isOver: () => boolean)
 
 /** The removal of a large pin leaves a member nearly full of garbage. */
 async function requireFreeing(world: World, random: Random, { operator, customer }: { operator: Owner; customer: Owner }): Promise<void> {
-  const { clock, members } = world
+  const { clock, members, provider } = world
   const member = random.any(members) as Member // there are at least three
   const { kubo } = member
   const hindrance = random.pick(hindrances)
-  const garbage = newBlock(
-    'garbage',
-    Array.from({ length: 40 }, (_, number) => newBlock(`garbage-${number}`))
-  )
+  const [garbage, trickling] = [largeFile('garbage'), largeFile('trickling')]
   const limits = { limitMs: freeingMs, everyMs: 1_000 }
   world.note(`${member.id} is to free garbage beside ${hindrance}`)
   kubo.add(garbage, { mode: 'recursive', name: '' })
@@ -109,6 +108,11 @@ async function requireFreeing(world: World, random: Random, { operator, customer
   const site = new Site({ world, owner: operator, random: random.fork() }, 'stream')
   const hinder = {
     'uploads of a customer': (number: number) => customer.upload([newBlock(`unpinned-${number}`)], member),
+    'uploads of the operator': (number: number) => operator.upload([newBlock(`unpinned-${number}`)], member),
+    'a trickling pin of a customer': async (number: number) => {
+      provider.blocks.set((blocksOf(trickling)[number] ?? trickling).cid, 'readable')
+      if (number === 0) await customer.pin(trickling)
+    },
     'dead pins of a customer': (number: number) => customer.pin(newBlock(`dead-${number}`)),
     'a dead pin of the operator': async (number: number) => number === 0 && operator.pin(newBlock('dead')),
     'a stream of versions': () => site.change('pin and removal')
@@ -122,6 +126,11 @@ async function requireFreeing(world: World, random: Random, { operator, customer
   if (!(await world.until(isFreed, limits)))
     world.fail('garbage is collected', `${member.id} is nearly full, and keeps garbage beside ${hindrance}`)
   world.count(`garbage freed beside ${hindrance}`)
+}
+
+function largeFile(name: string): Block {
+  const leaves = Array.from({ length: 40 }, (_, number) => newBlock(`${name}-${number}`))
+  return newBlock(name, leaves)
 }
 
 async function watchLists(world: World, member: Member): Promise<void> {
