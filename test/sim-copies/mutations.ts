@@ -85,7 +85,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'collects-what-a-pin-waits-for',
     file: 'space/garbage-collector',
-    line: "[...peers.values()].some(({ status }) => status === 'pinned')",
+    line: "[...status.peers.values()].some(({ status }) => status === 'pinned')",
     wrong: 'true'
   },
   {
@@ -369,8 +369,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'takes-a-root-for-the-restored-content',
     file: 'features/trash/restored-content',
-    line: 'await kubo.missing(pin, { signal })',
-    wrong: "await kubo.missing({ ...pin, mode: 'direct' }, { signal })"
+    line: 'await this.#missing(pin, { signal })',
+    wrong: "await this.#missing({ ...pin, mode: 'direct' }, { signal })"
   },
   {
     name: 'takes-silence-for-gone-content',
@@ -548,7 +548,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'collects-an-upload-before-its-pin',
     file: 'features/auto-gc/pause-watch',
-    line: 'uploads.lastMs',
+    line: 'admission.grace.unknownAt(cause)',
     wrong: 'undefined',
     profile: 'space'
   },
@@ -558,6 +558,41 @@ export const mutations: readonly Mutation[] = [
     line: '(roomUntil(stopsAt, member) ?? 0) > bytesAt(member.id, copy)',
     wrong: 'true',
     profile: 'space'
+  },
+  {
+    name: 'collects-the-old-version-of-an-arriving-pin',
+    file: 'features/auto-gc/grace-retention',
+    line: '!hasArrived(pin)',
+    wrong: 'false',
+    profile: 'collections'
+  },
+  {
+    name: 'gives-an-upload-no-grace-period',
+    file: 'features/auto-gc/grace-rule',
+    line: 'until >= searchedAt',
+    wrong: 'false',
+    profile: 'collections'
+  },
+  {
+    name: 'forgets-its-removals-at-a-restart',
+    file: 'space/grace-periods',
+    line: 'this.#tables.removed.addUnknown(nowMs())',
+    wrong: 'undefined',
+    profile: 'collections'
+  },
+  {
+    name: 'keeps-blocks-for-a-dead-pin',
+    file: 'features/auto-gc/arriving-pins',
+    line: 'copies.every(hasFailed)',
+    wrong: 'false',
+    profile: 'collections'
+  },
+  {
+    name: 'leaves-its-list-pinned-after-a-kill',
+    file: 'features/auto-gc/kept-lists',
+    line: 'await this.#parts.store.get(row)',
+    wrong: 'undefined',
+    profile: 'collections'
   }
 ]
 

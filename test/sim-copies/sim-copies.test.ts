@@ -116,7 +116,7 @@ test('small disks take more than their capacity through outages, and no content 
 // Evidence for: Collect garbage
 test('members that collect all the time keep what new versions, uploads and restores count on, and free the rest', async () => {
   const happened = new Set<string>()
-  for (const seed of [1, 2, 4, 11]) {
+  for (const seed of [2, 11, 15, 77]) {
     const { failure, counts } = await correct.simulate(seed, { profile: 'collections' })
     assert.equal(failure, null, `npm run sim:copies -- --profile collections --seed ${seed}: ${failure?.invariant}, ${failure?.message}`)
     for (const what of Object.keys(counts)) happened.add(what)
