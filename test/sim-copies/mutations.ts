@@ -547,8 +547,8 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'collects-an-upload-before-its-pin',
-    file: 'features/auto-gc/pause-watch',
-    line: 'admission.grace.unknownAt(cause)',
+    file: 'space/leases',
+    line: 'grace.onUnknownStored(owner)',
     wrong: 'undefined',
     profile: 'space'
   },
