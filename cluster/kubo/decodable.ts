@@ -6,11 +6,14 @@ import { isRaw } from '../../src/blocks/cids.ts'
 import { flawOf } from '../../src/blocks/verify.ts'
 import { invalid } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockFaultOf } from './block-faults.ts'
 import type { Kubo } from './kubo.ts'
 import type { KuboPin } from './kubo-pin.ts'
 import { KuboError } from './transport.ts'
+
+type CheckedKubo = Pick<Kubo, 'measure' | 'links' | 'hasPin' | 'batches'>
 
 /** For a block with more links, one walk is cheaper than a lookup of each. */
 const lookupsMax = 16
@@ -18,16 +21,21 @@ const lookupsMax = 16
 /**
  * Has Kubo decode the stored blocks from `cid` down. A missing block ends the check without an error, because a client may send it later.
  *
+ * @returns that block
  * @throws ClusterError `invalid`, `kubo_unreachable`
  */
-export async function requireDecodable(kubo: Pick<Kubo, 'measure' | 'links' | 'hasPin'>, cid: Cid, { signal }: Abortable): Promise<void> {
-  if (isRaw(cid)) return
+export async function requireDecodable(kubo: CheckedKubo, cid: Cid, { signal }: Abortable): Promise<Cid | undefined> {
+  if (isRaw(cid)) return undefined
   try {
-    for (const root of await uncheckedRoots(kubo, cid, { signal })) await kubo.measure({ cid: root, mode: 'recursive' }, { signal })
+    const { roots, leaves } = await uncheckedLinks(kubo, cid, { signal })
+    for (const root of roots) await kubo.measure({ cid: root, mode: 'recursive' }, { signal })
+    for await (const leaf of kubo.batches.statEach(leaves, { signal })) if ('fault' in leaf && leaf.fault === 'absent') return leaf.cid
+    return undefined
   } catch (error) {
     if (!(error instanceof KuboError)) throw error
+    if (blockFaultOf(error) === 'absent') return tryCid(/could not find (\w+)$/.exec(error.message)?.[1] ?? '')
     // Uploads keep working if `API.Authorizations` refuses the check.
-    if (blockFaultOf(error) !== 'unreadable') return
+    if (blockFaultOf(error) !== 'unreadable') return undefined
     const cause = `Kubo cannot decode it or a block that it links to (${error.message})`
     throw invalid(`${cid} was not pinned, because ${cause}: store each block with the codec of its bytes, or as raw`, error)
   }
@@ -52,10 +60,15 @@ export async function isUndecodable(
 }
 
 /** Leaves out the links that have pins of their own, so that appending to a chain does not read all of it. */
-async function uncheckedRoots(kubo: Pick<Kubo, 'links' | 'hasPin'>, cid: Cid, options: Abortable): Promise<readonly Cid[]> {
+async function uncheckedLinks(
+  kubo: CheckedKubo,
+  cid: Cid,
+  options: Abortable
+): Promise<{ readonly roots: readonly Cid[]; readonly leaves: readonly Cid[] }> {
   // If the links cannot be read, the walk from `cid` says why.
-  const links = (await kubo.links(cid, options).catch(() => null))?.filter(link => !isRaw(link))
-  if (links === undefined || links.length > lookupsMax) return [cid]
+  const all = await kubo.links(cid, options).catch(() => null)
+  const links = all?.filter(link => !isRaw(link))
+  if (links === undefined || links.length > lookupsMax) return { roots: [cid], leaves: [] }
   const isPinned = await Promise.all(links.map(link => kubo.hasPin({ cid: link, mode: 'recursive' }, options)))
-  return links.filter((_, at) => !isPinned[at])
+  return { roots: links.filter((_, at) => !isPinned[at]), leaves: all?.filter(isRaw) ?? [] }
 }

@@ -72,8 +72,8 @@ export interface PinsParts {
   readonly completeHolders: (pin: Pin) => Promise<readonly PeerId[]>
   readonly tracker: Pick<Tracker, 'adopt' | 'owns' | 'unadopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly uploads: {
-    /** See `kubo/decodable.ts`. */
-    requireDecodable(cid: Cid, options: Abortable): Promise<void>
+    /** See `unchecked-uploads.ts`. */
+    completeUnchecked(cid: Cid, options: { readonly isOfCustomer: boolean } & Abortable): Promise<void>
     /** See `Arrivals.noteUpload`. */
     noteArrival(pin: Pin): Promise<void>
     /** The members that have received blocks of an upload while it arrived. */
@@ -158,7 +158,7 @@ export class Pins {
       const isPinned = await tracker.adopt(cid, options.name, options.uploadBegan)
       // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
       if (!isPinned && options.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: options.name ?? '' }, options)
-      if (options.isUnchecked) await uploads.requireDecodable(cid, options)
+      if (options.isUnchecked) await uploads.completeUnchecked(cid, { isOfCustomer: options.scope !== undefined, signal: options.signal })
       const pin = await this.#pin(cid, options)
       await uploads.noteArrival(pin)
       if (options.scope && pin.replaced) await this.#parts.hooks().quotas.repeated(options.scope, cid)

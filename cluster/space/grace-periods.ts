@@ -68,6 +68,7 @@ export class GracePeriods {
   readonly #storedUntilMs = new Map<Cause, number>()
   readonly #wanted = new Listeners()
   #mfsChangedAt = 0
+  #provisionalAtStart: number | undefined
 
   constructor(parts: GracePeriodsParts) {
     this.#parts = parts
@@ -81,6 +82,12 @@ export class GracePeriods {
       if (value !== undefined) this.#tables[cause].addUnknown(Math.min(Number(Buffer.from(value).toString()), nowMs()))
     }
     this.#tables.removed.addUnknown(nowMs())
+    this.#provisionalAtStart = this.unknownAt('provisional')
+  }
+
+  /** The part of {@link unknownAt} that no customer can renew. */
+  get provisionalAtStart(): number | undefined {
+    return this.#provisionalAtStart
   }
 
   /** Those whose blocks may lack a pin and a link in MFS, the newest of each cause first. */

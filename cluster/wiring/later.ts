@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Admission } from '../admission/admission.ts'
+import type { ReadPermits } from '../admission/read-permits.ts'
 import type { Consensus } from '../consensus/consensus.ts'
 import type { Arrivals } from '../copies/arrivals.ts'
 import type { Refill } from '../copies/refill.ts'
@@ -35,6 +36,7 @@ export interface LaterParts {
   readonly admission: {
     readonly gate: Admission
     readonly fragments: Pick<Fragments, 'onSpaceNeeded'>
+    readonly reads: Pick<ReadPermits, 'admit'>
     readonly grace: Pick<GracePeriods, 'onUnpinning'>
   }
   /** Grace periods go by the time of the cluster, which needs the reports. */

@@ -4,7 +4,6 @@ import { nameOf } from '../../src/text/name-lists.ts'
 import type { Cid, IpfsPath, Pin } from '../../src/types.ts'
 import { CompleteHolders } from '../copies/complete-holders.ts'
 import { missingBytesAt } from '../copies/missing-bytes.ts'
-import { requireDecodable } from '../kubo/decodable.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
 import { entryMax } from '../pins/entries.ts'
 import { expiryWorker } from '../pins/expiry.ts'
@@ -13,6 +12,7 @@ import { Owners } from '../pins/owners.ts'
 import { Pins } from '../pins/pins.ts'
 import { Relocator } from '../pins/relocator.ts'
 import { ReplicationChanges } from '../pins/replication-changes.ts'
+import { completeUncheckedUpload, type UncheckedUploadParts } from '../pins/unchecked-uploads.ts'
 import { ExpectedSpace } from '../repair/expected-space.ts'
 import { RepairLoop } from '../repair/repair-loop.ts'
 import type { CopiesParts } from './copies.ts'
@@ -34,8 +34,14 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
   const completeHolders = (pin: Pin) => holders.of(pin)
   const shared = { consensus, pinset, hooks, clock, candidates, completeHolders, requireState, agreedTimeMs, time, prefixOf }
   const resolve = (path: IpfsPath, options: Abortable) => hooks().paths.resolve(path, options)
+  const unchecked: UncheckedUploadParts = {
+    kubo: ipfs.kubo,
+    locate: (cid, options) => hooks().locate(cid, options),
+    // With the root alone as its path, the permit would go by the record of this very pin.
+    admitFetch: () => later.parts.admission.reads.admit([])
+  }
   const uploads = {
-    requireDecodable: (cid: Cid, options: Abortable) => requireDecodable(ipfs.kubo, cid, options),
+    completeUnchecked: (cid: Cid, options: { isOfCustomer: boolean } & Abortable) => completeUncheckedUpload(unchecked, cid, options),
     noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
     receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
     offer: (pin: Pin, before: Pin | undefined) => later.parts.pipelines.smallUploads.offer(pin, before)

@@ -15,7 +15,7 @@ const mib = 1 << 20
 
 const world = await KuboWorld.open({
   peers: 2,
-  variables: { CLUSTER_DISK_METRICTTL: '1s' },
+  variables: { CLUSTER_DISK_METRICTTL: '1s', CLUSTER_IPFSHTTP_PINTIMEOUT: '5s' },
   ownVariables: number => (number === 0 ? { CLUSTER_FLOTILLA_AUTOGC: 'true' } : {}),
   configure: (config, number) => {
     if (number === 0) config.Datastore = { ...config.Datastore, StorageMax: '30MiB' }
@@ -116,4 +116,26 @@ test('an upload that is linked into MFS is fetched whole from its holder, and an
   for (const cid of [uploaded, other]) await call(`files/cp?arg=/ipfs/${cid}&arg=/${cid}`)
 
   assert.deepEqual([await isWhole(uploaded), await isWhole(other)], [true, false])
+})
+
+test("a node that is put with a pin gets the blocks that it links to, and a customer's is refused if no node has them", async () => {
+  const nodeOf = (cid: Cid) => JSON.stringify({ link: { '/': cid } })
+  const unsent = () => blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...randomBytes(32))))
+  const put = 'dag/put?pin=true&flotilla-wait=committed'
+  for (const version of [0, 1]) {
+    const { text } = await world.kubo(1).call(`add?progress=false&cid-version=${version}`, formOf(randomBytes(100)))
+    const elsewhere = JSON.parse(text).Hash as Cid
+    await call(put, nodeOf(elsewhere))
+    assert.ok(await has(elsewhere), `version ${version}`)
+  }
+
+  const { token } = await world.peer(0).client.addToken('ann', { prefix: 'ann/' })
+  const headers = { authorization: `Bearer ${token.reveal()}` }
+  const refused = await fetch(`${world.peer(0).proxy}/api/v0/${put}`, { method: 'POST', headers, body: formOf(nodeOf(unsent())) })
+  const [, root] =
+    /(baf\w+) was not pinned, because it links to blocks that no reachable node has/.exec(await refused.text()) ?? assert.fail()
+  await until('Kubo has dropped its pin', async () => !(await pinsInKubo()).includes(root as Cid))
+
+  // Like Kubo, the cluster takes a parent before its child from the operator.
+  await call(put, nodeOf(unsent()))
 })

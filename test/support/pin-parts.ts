@@ -9,7 +9,7 @@ export function timeOf(nowMs: () => number = () => Date.now()): DeadlineTime {
 }
 
 export const uploads: PinsParts['uploads'] = {
-  requireDecodable: async () => {},
+  completeUnchecked: async () => {},
   noteArrival: async () => {},
   receiversOf: () => [],
   offer() {}

@@ -23,9 +23,10 @@ export function buildAutoGc(core: Core, trash: TrashFeature): Feature<AutoGcApi>
   const { kubo, informer, tracker } = core.ipfs
   const { time, roster } = core.peers
   const pauses = new PauseWatch({ ...core, trash })
-  const arriving = new ArrivingPins(time.latestMs)
+  const facts = factsOf(core)
+  const arriving = new ArrivingPins(facts)
   const lists = new KeptLists({ store, batches: kubo.batches })
-  const retentionParts = { ...factsOf(core), arriving, lists, pauses }
+  const retentionParts = { ...facts, arriving, lists, pauses }
   const setting = new AutoGcSwitch({ kubo, onChange: () => collector.wakeup.wake() }, settings)
   const collector: AutoCollector = new AutoCollector({
     self,
@@ -50,6 +51,7 @@ export function buildAutoGc(core: Core, trash: TrashFeature): Feature<AutoGcApi>
     health: autoGcHealth(core, { setting, collector, pauses }),
     async start(subscriptions) {
       await lists.load()
+      // This comes before the subscription of the arrivals, which forget a pin when it is removed.
       if (settings.autoGc !== false) subscriptions.use(pinset.onChange(changes => arriving.onPins(changes)))
     },
     workers: [

@@ -13,6 +13,8 @@ export interface GcAttempt {
   readonly space: ReportedSpace
   /** The wait for the next attempt if nothing changes. 0 if this one has freed much. */
   readonly backoffMs: number
+  /** The reason for that wait. */
+  readonly backoff?: keyof typeof backoffs
   /** Failed attempts in a row, with this one. */
   readonly failures: number
 }
@@ -34,6 +36,12 @@ export interface GcClaim {
   readonly claimedAt: number
 }
 
+interface Backoff {
+  readonly minMs: number
+  readonly maxMs: number
+  readonly nearlyFullMsMax?: number
+}
+
 /** After an attempt a member rests this many times as long, unless it is filling up. So it collects a tenth of the time at most. */
 const restFactor = 9
 /** Shares of the total space: a collection that frees less has freed little, and less growth is no reason for another. */
@@ -41,10 +49,12 @@ const littleShare = 0.05
 const growthShareMin = 0.01
 /** A collection reads all pins, so a few unpins among very many are worth one only when space is running out. */
 const unpinShareMin = 0.01
-const afterLittle = { minMs: 60_000, maxMs: 86_400_000 } as const
-/** Blocks that were kept become garbage by themselves. */
-const afterKeeping = { minMs: 5_000, maxMs: 600_000 } as const
-const afterFailure = { minMs: 2_000, maxMs: 600_000 } as const
+/** By the outcome of an attempt. Each doubles while that outcome repeats. Blocks that were kept become garbage by themselves. */
+const backoffs = {
+  little: { minMs: 60_000, maxMs: 86_400_000 },
+  keeping: { minMs: 5_000, maxMs: 600_000, nearlyFullMsMax: 60_000 },
+  failure: { minMs: 2_000, maxMs: 600_000 }
+} as const
 const drain = { minMs: 5_000, maxMs: 600_000 } as const
 
 export function isCollectionDue({ nowMs, space, last, copies, unpins }: GcSituation): boolean {
@@ -87,15 +97,14 @@ interface GcOutcome extends Pick<GcAttempt, 'endMs' | 'tookMs' | 'space'> {
 }
 
 export function attemptAfter(last: GcAttempt | undefined, { before, hasFailed, hasKept, ...attempt }: GcOutcome): GcAttempt {
-  const { backoffMs = 0, failures = 0 } = last ?? {}
-  const longer = ({ minMs, maxMs }: { minMs: number; maxMs: number }) => Math.max(minMs, nextBackoff(backoffMs, maxMs))
-  if (hasFailed) return { ...attempt, backoffMs: longer(afterFailure), failures: failures + 1 }
   const freedBytes = (attempt.space.freeBytes ?? 0) - (before.freeBytes ?? 0)
-  return {
-    ...attempt,
-    backoffMs: freedBytes >= littleShare * totalOf(before) ? 0 : longer(hasKept ? afterKeeping : afterLittle),
-    failures: 0
-  }
+  const failures = hasFailed ? (last?.failures ?? 0) + 1 : 0
+  if (!hasFailed && freedBytes >= littleShare * totalOf(before)) return { ...attempt, backoffMs: 0, failures }
+  const backoff = hasFailed ? 'failure' : hasKept ? 'keeping' : 'little'
+  const { minMs, maxMs, nearlyFullMsMax = maxMs }: Backoff = backoffs[backoff]
+  const earlierMs = last?.backoff === backoff ? last.backoffMs : 0
+  const backoffMs = Math.max(minMs, nextBackoff(earlierMs, hasReached('nearly full', attempt.space) ? nearlyFullMsMax : maxMs))
+  return { ...attempt, backoff, backoffMs, failures }
 }
 
 /** Whether half of the room until `moves stop` is gone. So attempts come closer together as the member nears it. */

@@ -5,23 +5,18 @@ import type { Cid, Pin, PinStatus } from '../../../src/types.ts'
 import type { Retention } from '../../space/garbage-collector.ts'
 import { causes, type GraceEntry, type GracePeriods } from '../../space/grace-periods.ts'
 import type { PartialCopies } from '../../tracker/partial-copies.ts'
-import type { ArrivingPins } from './arriving-pins.ts'
+import type { ArrivingPins, ArrivingPinsParts } from './arriving-pins.ts'
 import { type Claim, claimOnUnknown, hourMs, isKept } from './grace-rule.ts'
 import { KeptBlocks, type KeptBlocksParts, newVisited, type Visited } from './kept-blocks.ts'
 import type { PauseWatch } from './pause-watch.ts'
 
-export interface GraceRetentionParts extends KeptBlocksParts {
+export interface GraceRetentionParts extends KeptBlocksParts, ArrivingPinsParts {
   readonly grace: Pick<GracePeriods, 'entries' | 'unknownAt' | 'forget'>
-  readonly arriving: Pick<ArrivingPins, 'agreedAt' | 'hasStalled'>
+  readonly arriving: Pick<ArrivingPins, 'agreedAt' | 'inheritedSince' | 'hasStalled'>
   readonly partial: Pick<PartialCopies, 'spared'>
   readonly pauses: Pick<PauseWatch, 'isLifted' | 'claims'>
-  /** Whether some Kubo has had all of the pin, as that of an upload has. */
-  readonly hasArrived: (pin: Pin) => boolean
   /** Whether this peer should hold the pin. */
   readonly isOurs: (pin: Pin) => boolean
-  readonly ownerOf: (pin: Pin) => string | undefined
-  /** Unix milliseconds. */
-  readonly nowMs: () => number
 }
 
 interface NamedClaim extends Claim {
@@ -37,8 +32,8 @@ export class GraceRetention implements Retention {
   readonly #parts: GraceRetentionParts
   readonly #isNearlyFull: boolean
   readonly #kept: KeptBlocks
-  /** The earliest claim of each owner. */
-  readonly #claims = new Map<string | undefined, NamedClaim>()
+  /** For each owner, its earliest pin that is being copied. */
+  readonly #earliest = new Map<string | undefined, NamedClaim>()
   /** This Kubo fetches them, so their blocks are known only once the fetches have stopped. */
   readonly #ownPins = new Set<Cid>()
   readonly #walked = new Set<GraceEntry>()
@@ -59,25 +54,21 @@ export class GraceRetention implements Retention {
 
   onSearch(): void {
     this.#searchedAt = this.#parts.nowMs()
-    for (const claim of this.#parts.pauses.claims) this.#claim({ ...claim, reason: 'a mass removal may have to be undone' })
   }
 
   async onIncomplete(pin: Pin, status: PinStatus, options: Abortable): Promise<void> {
     const { arriving, hasArrived, isOurs, ownerOf } = this.#parts
     if (arriving.hasStalled(pin, status, { isNearlyFull: this.#isNearlyFull })) return
-    if (!hasArrived(pin)) {
-      const owner = ownerOf(pin)
-      // A customer can make a pin last for ever.
-      const earliest = owner !== undefined && this.#isNearlyFull ? this.#searchedAt - hourMs : Number.NEGATIVE_INFINITY
-      this.#claim({ since: Math.max(earliest, arriving.agreedAt(pin)), owner, reason: `${pin.cid} is still being copied` })
-    }
+    const [since, owner] = [arriving.agreedAt(pin), ownerOf(pin)]
+    if (!hasArrived(pin) && since < (this.#earliest.get(owner)?.since ?? Number.POSITIVE_INFINITY))
+      this.#earliest.set(owner, { since, owner, reason: `${pin.cid} is still being copied` })
     if (pin.mode === 'direct') return
     if (isOurs(pin) && this.#ownPins.size < ownPinsMax) this.#ownPins.add(pin.cid)
     else await this.#addPart(pin.cid, options)
   }
 
   async prepare(options: Abortable): Promise<void> {
-    const situation = { searchedAt: this.#searchedAt, claims: [...this.#claims.values()], isNearlyFull: this.#isNearlyFull }
+    const situation = { searchedAt: this.#searchedAt, claims: this.#claims(), isNearlyFull: this.#isNearlyFull }
     this.#requireKnown(situation.claims)
     const { kept = [], garbage = [] } = Object.groupBy(this.#parts.grace.entries, entry => (isKept(entry, situation) ? 'kept' : 'garbage'))
     this.#garbage = garbage
@@ -107,8 +98,14 @@ export class GraceRetention implements Retention {
     this.#parts.grace.forget(this.#garbage)
   }
 
-  #claim(claim: NamedClaim): void {
-    if (claim.since < (this.#claims.get(claim.owner)?.since ?? Number.POSITIVE_INFINITY)) this.#claims.set(claim.owner, claim)
+  #claims(): readonly NamedClaim[] {
+    const { arriving, pauses } = this.#parts
+    const ofPins = Array.from(this.#earliest.values(), claim => {
+      // A customer can make a pin last for ever.
+      const limit = claim.owner !== undefined && this.#isNearlyFull ? this.#searchedAt - hourMs : Number.NEGATIVE_INFINITY
+      return { ...claim, since: Math.max(limit, arriving.inheritedSince(claim)) }
+    })
+    return [...ofPins, ...pauses.claims.map(claim => ({ ...claim, reason: 'a mass removal may have to be undone' }))]
   }
 
   /** `pauses.ts` has the member wait for the grace period of unknown blocks. This is for the claims on them. */

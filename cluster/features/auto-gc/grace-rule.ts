@@ -22,7 +22,7 @@ export interface GraceSituation {
 
 export const hourMs = 3_600_000
 /** Time for a client to pin what it has just stored. */
-const briefMs = 60_000
+export const briefMs = 60_000
 
 export function graceMsOf(cause: Cause, isNearlyFull: boolean): number {
   if (cause === 'stored') return hourMs

@@ -65,7 +65,7 @@ export class PauseWatch {
 
   /** @param options.isDue a collection would begin, or go on, if there were no pause */
   isPaused({ isDue }: { readonly isDue: boolean }): boolean {
-    const { self, pinset, peers, health, ipfs } = this.#parts
+    const { self, pinset, peers, health, ipfs, admission } = this.#parts
     const isNearlyFull = hasReached('nearly full', ipfs.informer.reportSection)
     const [nowMs, decision] = [peers.nowMs(), pinset.table(pauseTable).get(pauseRow)]
     const pauses = automaticPausesOf({
@@ -73,6 +73,7 @@ export class PauseWatch {
       problems: health.problems(),
       massRemovals: this.#massRemovals({ isDue, isNearlyFull }),
       unknownUploadAt: this.#unknownUploadAt(isNearlyFull),
+      provisionalAt: isNearlyFull ? admission.grace.provisionalAtStart : undefined,
       recoveredAt: this.#recoveredAt
     })
     this.#automatic = pauses.filter(pause => isInForce(pause, decision, nowMs))

@@ -4,7 +4,7 @@
  */
 import type { ProblemCode } from '../../../src/problem-codes.ts'
 import type { PeerId, Problem } from '../../../src/types.ts'
-import { hourMs } from './grace-rule.ts'
+import { briefMs, hourMs } from './grace-rule.ts'
 import type { OperatorDecision } from './pause-table.ts'
 
 export interface Pause {
@@ -23,6 +23,8 @@ export interface PauseFacts {
   readonly massRemovals: readonly { readonly last: number; readonly waitedMs: number }[]
   /** When a call last stored blocks that the peer cannot list, or the present time while a long one runs. */
   readonly unknownUploadAt: number | undefined
+  /** When a customer last stored blocks before this peer started. They get their minute even on a nearly full member. */
+  readonly provisionalAt?: number | undefined
   /** The last `flotilla recover`. */
   readonly recoveredAt: number | undefined
 }
@@ -33,6 +35,8 @@ const recoveryMs = 7 * 24 * hourMs
 export const massRemovalWaitMs = 24 * hourMs
 /** A pause that was lifted further in the future than this was lifted by a wrong clock. */
 const clockSkewMs = 60_000
+
+const storedReason = 'an upload or a restore has stored blocks that it may pin later'
 
 /** Any Kubo may have the last blocks of such pins. */
 const clusterProblems: Partial<Record<ProblemCode, string>> = {
@@ -63,7 +67,8 @@ export function isInForce(pause: Pause, decision: OperatorDecision | undefined, 
 }
 
 /** The pauses that the cluster keeps by itself, also those that are no longer {@link isInForce}. */
-export function automaticPausesOf({ self, problems, massRemovals, unknownUploadAt, recoveredAt }: PauseFacts): readonly Pause[] {
+export function automaticPausesOf(facts: PauseFacts): readonly Pause[] {
+  const { self, problems, massRemovals, unknownUploadAt, provisionalAt, recoveredAt } = facts
   const ofProblems = problems.flatMap(({ code, since, peers }) => {
     const reason = clusterProblems[code] ?? (peers.includes(self) ? memberProblems[code] : undefined)
     return reason === undefined ? [] : { reason, since, until: null }
@@ -75,7 +80,8 @@ export function automaticPausesOf({ self, problems, massRemovals, unknownUploadA
     ...ofProblems,
     ...ofRemovals,
     ...timed('the cluster was recovered from a lost majority', recoveredAt, recoveryMs),
-    ...timed('an upload or a restore has stored blocks that it may pin later', unknownUploadAt, hourMs)
+    ...timed(storedReason, unknownUploadAt, hourMs),
+    ...timed(storedReason, provisionalAt, briefMs)
   ]
 }
 

@@ -128,7 +128,7 @@ export const table: Readonly<Record<string, Command>> = {
   'block/put': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'With `pin`, each block becomes a pin of the cluster before its line is sent. Without it, the call passes to Kubo.',
+    does: 'With `pin`, each block becomes a pin of the cluster before its line is sent, once [the blocks that it links to](pins.md#garbage-collection) are fetched. Without it, the call passes to Kubo.',
     options: { pin: ['flag'] },
     isForCluster: call => call.flag('pin', false),
     arguments: 'files',
@@ -138,7 +138,7 @@ export const table: Readonly<Record<string, Command>> = {
   'dag/put': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'With `pin`, each node becomes a pin of the cluster before its line is sent. Without it, the call passes to Kubo.',
+    does: 'With `pin`, each node becomes a pin of the cluster, as with `block/put`. Without it, the call passes to Kubo.',
     options: { pin: ['flag'] },
     isForCluster: call => call.flag('pin', false),
     arguments: 'files',

@@ -94,4 +94,14 @@ test('a member that has kept blocks looks again within ten minutes, because they
   for (let count = 0; count < 20; count++)
     last = attemptAfter(last, { before: used(80), space: used(80), endMs: 0, tookMs: 1, hasFailed: false, hasKept: true })
   assert.equal(last?.backoffMs, 600_000)
+  assert.equal(
+    attemptAfter(last, { before: used(95), space: used(95), endMs: 0, tookMs: 1, hasFailed: false, hasKept: true }).backoffMs,
+    60_000
+  )
+})
+
+test('the long wait after collections that freed little does not delay the retry of a failed one', () => {
+  let last = attempt(80, 80)
+  for (let count = 0; count < 20; count++) last = attempt(80, 80, { last })
+  assert.equal(attempt(80, 80, { last, hasFailed: true }).backoffMs, 2_000)
 })

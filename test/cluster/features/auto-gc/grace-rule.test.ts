@@ -56,7 +56,7 @@ test('unknown blocks stop a collection for a pin that may need them, but those o
 
 function arrivingPin(timestamp = 0) {
   const time = { ms: 0 }
-  const arriving = new ArrivingPins(() => time.ms)
+  const arriving = new ArrivingPins({ nowMs: () => time.ms, hasArrived: ({ name }) => name === 'arrived', ownerOf: () => undefined })
   const pin: Pin = { ...examplePin, timestamp }
   arriving.onPins([{ cid: pin.cid, before: undefined, after: pin } as PinChange])
   const hasStalled = (copies: readonly Partial<PeerStatus>[], isNearlyFull = false) => {
@@ -88,4 +88,19 @@ test('neither the old date of an import nor a repeated request moves the time at
   const renewed = { ...pin, timestamp: hourMs }
   arriving.onPins([{ cid: pin.cid, before: pin, after: renewed } as PinChange])
   assert.equal(arriving.agreedAt(renewed), agreedAt)
+})
+
+test('a pin inherits the claims of versions that were replaced before they had arrived, but not through an endless stream of them', () => {
+  const { time, arriving, pin } = arrivingPin()
+  let previous = pin
+  const replace = (name = '') => {
+    time.ms += minuteMs
+    const next = { ...pin, cid: testCid(time.ms), name, timestamp: time.ms }
+    arriving.onPins([{ cid: next.cid, after: next } as PinChange, { cid: previous.cid, before: previous } as PinChange])
+    previous = next
+    return (time.ms - arriving.inheritedSince({ since: time.ms })) / minuteMs
+  }
+  assert.deepEqual([replace(), replace('arrived'), replace()], [1, 2, 0])
+  assert.equal(arriving.inheritedSince({ since: 2 * minuteMs, owner: 'ann/' }), 2 * minuteMs)
+  assert.equal(Array.from({ length: 50 }, () => replace()).at(-1), 16)
 })
