@@ -27,6 +27,8 @@ interface AgreedPin {
   readonly countsOn: Map<Cid, Basis>
   /** The peers that have failed to fetch it. */
   readonly failed: Set<string>
+  /** The blocks that each Kubo has got for it. One that a Kubo gets again after a collection is no progress. */
+  readonly fetched: Set<`${string} ${Cid}`>
   isComplete: boolean
   lastBlockMs: number
   /** The longest time without a new block that has ended after all its holders had failed. A new block cannot undo a collection. */
@@ -91,7 +93,9 @@ export class KeptBlocks {
     for (const pin of this.#pins.values()) {
       if (pin.isComplete) continue
       const blocks = blocksOf(pin.root)
-      if (blocks.some(({ cid }) => added.has(cid))) Object.assign(pin, { stalledMs: this.#stalledMs(pin), lastBlockMs: this.#nowMs })
+      const fetchedBefore = pin.fetched.size
+      for (const { cid } of blocks) if (added.has(cid)) pin.fetched.add(`${kubo.id} ${cid}`)
+      if (pin.fetched.size > fetchedBefore) Object.assign(pin, { stalledMs: this.#stalledMs(pin), lastBlockMs: this.#nowMs })
       pin.isComplete = kubo.pins.has(pin.root.cid)
       if (pin.isComplete) for (const { cid } of blocks) pin.countsOn.set(cid, 'it has had')
     }
@@ -107,7 +111,17 @@ export class KeptBlocks {
       for (const { uploads } of this.#disks.values()) uploads.delete(cid)
     }
     const agreedMs = this.#nowMs
-    this.#pins.set(root.cid, { root, isOfCustomer, agreedMs, countsOn, failed: new Set(), isComplete, lastBlockMs: agreedMs, stalledMs: 0 })
+    this.#pins.set(root.cid, {
+      root,
+      isOfCustomer,
+      agreedMs,
+      countsOn,
+      failed: new Set(),
+      fetched: new Set(),
+      isComplete,
+      lastBlockMs: agreedMs,
+      stalledMs: 0
+    })
   }
 
   #basisOf(cid: Cid): Basis | undefined {
