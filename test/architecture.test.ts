@@ -88,7 +88,7 @@ test('every function of a peer that has Kubo store blocks asks for admission fir
     .flatMap(({ path, text }) =>
       text
         .split(/^(?=(?:export )?(?:async )?function| {2}(?:async )?\*?#?\w+[(<])/m)
-        .filter(body => stores.test(body) && !/\b(gate|uploads)\.admit\(/.test(body))
+        .filter(body => stores.test(body) && !/\b(gate|uploads)\.admit\(|\bUploadLease\.begin\(/.test(body))
         .map(body => `${path} ${/(#?\w+)[(<]/.exec(body)?.[1]}`)
     )
   assert.deepEqual(unasked.sort(), Object.keys(withoutAdmission).sort())

@@ -53,6 +53,8 @@ const weightMax = 100_000
 const removalsMax = 50_000
 /** The stored time is this far ahead, so that most uploads need no write. */
 const aheadMs = 60_000
+/** Kubo has read a CID in MFS at most this long before its answer names it. */
+const answerMsMax = 60_000
 const timeRows: ReadonlyMap<Cause, Uint8Array> = new Map([
   ['stored', key('p/unpinned')],
   ['provisional', key('p/unpinned/provisional')]
@@ -67,7 +69,7 @@ export class GracePeriods {
   readonly #pinned = new Map<Cid, Cid>()
   readonly #storedUntilMs = new Map<Cause, number>()
   readonly #wanted = new Listeners()
-  #mfsChangedAt = 0
+  #mfsChangedAt = Number.NEGATIVE_INFINITY
   #provisionalAtStart: number | undefined
 
   constructor(parts: GracePeriodsParts) {
@@ -93,7 +95,7 @@ export class GracePeriods {
   /** Those whose blocks may lack a pin and a link in MFS, the newest of each cause first. */
   get entries(): readonly GraceEntry[] {
     const all = causes.flatMap(cause => this.#tables[cause].entries.toReversed())
-    return all.filter(({ wasInMfs, since }) => !wasInMfs || since <= this.#mfsChangedAt)
+    return all.filter(({ wasInMfs, since }) => !wasInMfs || since - answerMsMax <= this.#mfsChangedAt)
   }
 
   /** The pins of stored roots. Pass one to {@link forgetPinned} once it has a complete copy. */

@@ -4,11 +4,12 @@
  */
 import { type Lease, type LeaseKind, type LeaseOptions, leasedBlocksMax } from '../../src/api/leases.ts'
 import type { ClusterError } from '../../src/errors.ts'
-import { unlessAborted } from '../../src/runtime/lifetime.ts'
+import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
+import type { Cid } from '../../src/types.ts'
 import type { GracePeriods } from './grace-periods.ts'
 
 export interface LeasesParts {
-  readonly grace: Pick<GracePeriods, 'onStoring' | 'onStored' | 'onUnknownStored' | 'onMfsChanged'>
+  readonly grace: Pick<GracePeriods, 'onStoring' | 'onStored' | 'onUnknownStored' | 'onMfsChanged' | 'onUnpinning'>
   /** Unix milliseconds. */
   readonly nowMs: () => number
 }
@@ -47,13 +48,19 @@ export class Leases {
 
   /** See `LeaseApi.lease`. @param options.isReading the call stores nothing, but tells a client that blocks without a pin are here */
   async begin(kind: LeaseKind, { prefix, isReading, signal }: LeaseOptions & { readonly isReading?: boolean } = {}): Promise<Lease> {
-    for (let hold = this.#holdOf(kind); hold !== undefined; hold = this.#holdOf(kind)) {
-      hold.onWaiting?.()
-      await unlessAborted(hold.released, signal)
-    }
+    while (this.isHeld(kind)) await this.#waitForHold(kind, signal)
     const owner = prefix || undefined
     if (kind === 'unpinned' && !isReading) this.#parts.grace.onStoring(owner)
     return this.#newLease(kind, owner)
+  }
+
+  /**
+   * Call it before Kubo unpins a CID that has no pin in the cluster. Like an import, it waits once an automatic collection has begun its
+   * last list of the blocks to keep. Kubo's lock would have it wait a moment later.
+   */
+  async beforeUnpin(cid: Cid, { signal }: Abortable): Promise<void> {
+    while (this.isHeld('import')) await this.#waitForHold('import', signal)
+    this.#parts.grace.onUnpinning(cid)
   }
 
   /** Has new calls of these kinds wait until the result is disposed of. @param onWaiting called for each of them */
@@ -71,6 +78,12 @@ export class Leases {
 
   endCustomers(reason: ClusterError): void {
     for (const [{ isCustomer }, abort] of this.#running) if (isCustomer) abort.abort(reason)
+  }
+
+  async #waitForHold(kind: LeaseKind, signal: AbortSignal | undefined): Promise<void> {
+    const hold = this.#holdOf(kind)
+    hold?.onWaiting?.()
+    if (hold !== undefined) await unlessAborted(hold.released, signal)
   }
 
   #holdOf(kind: LeaseKind): Hold | undefined {

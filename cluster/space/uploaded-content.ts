@@ -24,15 +24,17 @@ export interface UploadedContentParts {
   readonly clock: Pick<Clock, 'wallMs'>
 }
 
+const dayMs = 86_400_000
 const prefix = 'j/w/'
 /** A root is remembered while it is pinned. This is for the files and folders below it, and for a root whose pin was removed. */
-const rememberedMs = 30 * 86_400_000
+const rememberedMs = 30 * dayMs
 const prunedAtOnce = 1_000
 
 export class UploadedContent {
   readonly worker: Worker = {
     name: 'uploaded content',
-    intervalMs: 86_400_000,
+    // The first run comes sooner than the others, so that a peer which restarts every day has one too.
+    intervalMs: 3_600_000,
     isDelayed: true,
     work: signal => this.#prune(signal)
   }
@@ -65,7 +67,7 @@ export class UploadedContent {
     await kubo.complete({ cid, mode: 'recursive' }, limit)
   }
 
-  async #prune(signal: AbortSignal): Promise<void> {
+  async #prune(signal: AbortSignal): Promise<number> {
     const { store, pinset, clock } = this.#parts
     for await (const rows of batches(store.rows(prefixRange(prefix)), prunedAtOnce)) {
       signal.throwIfAborted()
@@ -77,6 +79,7 @@ export class UploadedContent {
       }
       if (deletions.length > 0) await store.write(deletions, { sync: false })
     }
+    return dayMs
   }
 }
 

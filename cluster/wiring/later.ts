@@ -25,7 +25,7 @@ import type { SectionSource } from '../reports/report-section.ts'
 import type { ReportSender } from '../reports/report-sender.ts'
 import type { Fragments } from '../space/fragments.ts'
 import type { GcGuard } from '../space/gc-guard.ts'
-import type { GracePeriods } from '../space/grace-periods.ts'
+import type { Leases } from '../space/leases.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
 import type { Pipelines } from '../tracker/pipelined-fetch.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
@@ -37,7 +37,7 @@ export interface LaterParts {
     readonly gate: Admission
     readonly fragments: Pick<Fragments, 'onSpaceNeeded'>
     readonly reads: Pick<ReadPermits, 'admit'>
-    readonly grace: Pick<GracePeriods, 'onUnpinning'>
+    readonly leases: Pick<Leases, 'beforeUnpin'>
   }
   /** Grace periods go by the time of the cluster, which needs the reports. */
   readonly time: Pick<ClusterTime, 'latestMs'>

@@ -71,7 +71,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
     // These apply whatever address the proxy has for its Kubo, because two addresses may name the same one.
     lease: (kind, options) => admission.leases.begin(kind, options),
     onShownInMfs: cid => admission.grace.onShown(cid, { wasInMfs: true }),
-    onManualUnpin: cid => admission.grace.onUnpinning(cid),
+    beforeManualUnpin: (cid, options) => admission.leases.beforeUnpin(cid, options),
     onUploaded: cid => admission.uploaded.add(cid),
     isUploaded: path => admission.uploaded.has(path),
     fetchWhole: (path, options) => admission.uploaded.fetchWhole(path, options)

@@ -73,7 +73,7 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     const isOutdated = await features.parts.hooks.denials.keepRemainder(cid, options)
     if (isOutdated && !(await desired.isSpare(cid, options))) return false
     // If the pin still exists, its holders have all these blocks.
-    if ((await pinset.get(cid)) === undefined) later.parts.admission.grace.onUnpinning(cid)
+    if ((await pinset.get(cid)) === undefined) await later.parts.admission.leases.beforeUnpin(cid, options)
     return true
   }
   const originPeerings = new OriginPeerings({ swarm: kubo.swarm, self, clock })

@@ -398,7 +398,7 @@ class IpfsProxy implements OpenServer {
     const isAuthorized = async (command: string) =>
       (await this.#runnerFor(client).gate.check(command, head.headers, ports)).refusal === null
     const decide = () => this.#withoutKubo(head, client) ?? this.#passOrRelay(head, client)
-    return leasedCall(this.#uploads, { head, path, storing, prefix: caller?.prefix, isAuthorized, decide })
+    return leasedCall(this.#uploads, { head, path, storing, prefix: caller?.prefix, upstream: this.#upstream, isAuthorized, decide })
   }
 
   #passOrRelay(sent: RequestHead, client: Client): Decision {

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Caller, ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import { stagingKey } from '../../src/api/names.ts'
-import type { UploadApi, UploadPermit } from '../../src/api/upload-pipeline.ts'
+import type { UploadApi } from '../../src/api/upload-pipeline.ts'
 import { type ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
@@ -151,7 +151,7 @@ class KuboStorage implements Disposable {
     this.#firstPart.read(bytes)
     this.#lease?.read(bytes)
     if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
-    this.#diskFull ??= this.#permit?.count(bytes.length)
+    this.#diskFull ??= this.#lease?.permit?.count(bytes.length)
     if (this.#diskFull) this.#giveUp(this.#diskFull)
   }
   // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
@@ -164,7 +164,6 @@ class KuboStorage implements Disposable {
   readonly #archives: ArchiveForm | undefined
   readonly #boundary: string | undefined
   #lease: UploadLease | undefined
-  #permit: UploadPermit | undefined
   #diskFull: ClusterError | undefined
   #isGivenUp = false
   #kubo: KuboUpload | undefined
@@ -195,14 +194,13 @@ class KuboStorage implements Disposable {
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
     const { uploads } = this.#parts
     const { options, caller, body, type, signal } = this.#call
-    const admission = { prefix: caller.prefix, signal }
     const stored = { command: options.command, pins: options.pin !== null, boundary: this.#boundary }
-    const stopWith = (ended: AbortSignal | undefined) => ended?.addEventListener('abort', () => this.#stop.abort(ended.reason))
-    this.#permit = await uploads.admit('rest', admission)
-    stopWith(this.#permit?.signal)
-    const lease = await UploadLease.begin(uploads, { ...stored, ...admission })
+    const lease = await UploadLease.begin(uploads, { ...stored, port: 'rest', prefix: caller.prefix, signal })
     this.#lease = lease
-    stopWith(lease.signal)
+    for (const ended of [lease.signal, lease.permit?.signal]) {
+      ended?.throwIfAborted()
+      ended?.addEventListener('abort', () => this.#stop.abort(ended.reason))
+    }
     signal.throwIfAborted()
     signal.addEventListener('abort', this.#onDisconnect, { once: true })
     body.on('data', this.#sniff)
@@ -320,7 +318,6 @@ class KuboStorage implements Disposable {
     this.#call.signal.removeEventListener('abort', this.#onDisconnect)
     this.#call.body.off('data', this.#sniff)
     this.#kubo?.[Symbol.dispose]()
-    this.#permit?.[Symbol.dispose]()
     this.#lease?.[Symbol.dispose]()
     this.tap?.[Symbol.dispose]()
   }

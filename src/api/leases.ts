@@ -7,8 +7,8 @@ export interface LeaseApi {
   lease(kind: LeaseKind, options: LeaseOptions): Promise<Lease>
   /** Kubo has shown a client this CID of a file or folder in MFS. The client may pin it after MFS has changed. */
   onShownInMfs(cid: Cid): void
-  /** Call it before a client removes a pin that only Kubo has. */
-  onManualUnpin(cid: Cid): void
+  /** Call it before a client removes a pin that only Kubo has. It waits for an automatic collection. */
+  beforeManualUnpin(cid: Cid, options: Abortable): Promise<void>
   /** A client has uploaded and pinned this file or folder through this member, whichever Kubo has stored it. */
   onUploaded(cid: Cid): void
   /** Whether that is so for the CID with which a path begins. */

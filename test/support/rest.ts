@@ -96,7 +96,7 @@ export async function untilPolicyAllows(server: TestServer, origin: string): Pro
 export const noLeases: LeaseApi = {
   lease: async () => ({ keep() {}, markKnown() {}, signal: new AbortController().signal, [Symbol.dispose]() {} }),
   onShownInMfs() {},
-  onManualUnpin() {},
+  beforeManualUnpin: async () => {},
   onUploaded() {},
   isUploaded: async () => false,
   fetchWhole: async () => {}

@@ -8,6 +8,8 @@ export interface ArrivingPinsParts {
   /** Whether some Kubo has had all of the pin, as that of an upload has. */
   readonly hasArrived: (pin: Pin) => boolean
   readonly ownerOf: (pin: Pin) => string | undefined
+  /** Those that the members report, and those of this one. */
+  readonly longFetches: () => readonly (readonly [cid: string, fetchedMs: number])[]
   readonly nowMs: () => number
 }
 
@@ -18,13 +20,19 @@ interface Unfinished {
   readonly owner: string | undefined
 }
 
-interface Progress {
-  /** The blocks that the holders have reported, together. */
+/** What this peer has seen of a pin whose holders have all failed. */
+interface Failing {
+  /** The most blocks that a holder has reported. A holder reports none between its attempts. */
   readonly nodes: number
-  readonly seenAt: number
+  /** See `PartialCopy`. It outlasts attempts, but is reported only for long fetches. */
+  readonly fetchedMs: number
+  readonly lastBlockAt: number
+  readonly checkedAt: number
 }
 
 const rememberedMax = 20_000
+/** A member that is short of space collects at least once a day. */
+const forgottenMs = 3 * 24 * hourMs
 const unfinished = { max: 2_000, ageMsMax: 30 * 24 * hourMs } as const
 /** Arrivals are known some seconds late, so without a limit a stream of short-lived pins would look like one that never ends. */
 const generationsMax = 16
@@ -38,7 +46,8 @@ const stalledMs = { withRoom: hourMs, nearlyFull: 60_000 } as const
 export class ArrivingPins {
   readonly #parts: ArrivingPinsParts
   readonly #agreedAt = new Recent<Cid, number>(rememberedMax)
-  readonly #progress = new Recent<Cid, Progress>(rememberedMax)
+  readonly #failing = new Map<Cid, Failing>()
+  #fetchedMs = new Map<string, number>()
   #unfinished: Unfinished[] = []
 
   constructor(parts: ArrivingPinsParts) {
@@ -51,7 +60,7 @@ export class ArrivingPins {
       if (after === undefined) {
         if (before !== undefined && !this.#parts.hasArrived(before)) this.#addUnfinished(before)
         this.#agreedAt.delete(cid)
-        this.#progress.delete(cid)
+        this.#failing.delete(cid)
       } else if (before === undefined) {
         const nowMs = this.#parts.nowMs()
         this.#agreedAt.set(cid, Math.min(nowMs, Math.max(after.timestamp, nowMs - lagMsMax)))
@@ -77,11 +86,19 @@ export class ArrivingPins {
     return earliest
   }
 
+  /** Call it before {@link hasStalled} is asked about the pins. */
+  onSearch(): void {
+    const nowMs = this.#parts.nowMs()
+    for (const [cid, { checkedAt }] of this.#failing) if (nowMs - checkedAt > forgottenMs) this.#failing.delete(cid)
+    this.#fetchedMs = new Map()
+    for (const [cid, ms] of this.#parts.longFetches()) this.#fetchedMs.set(cid, (this.#fetchedMs.get(cid) ?? 0) + ms)
+  }
+
   /** Only failures are evidence. A holder that is down, or has the pin in its queue, may yet need the blocks. */
   hasStalled(pin: Pin, { peers }: PinStatus, { isNearlyFull }: { readonly isNearlyFull: boolean }): boolean {
     const copies = [...peers.values()].filter(({ status }) => status !== 'remote')
-    const idleMs = this.#parts.nowMs() - this.#lastBlockAt(pin, copies)
-    return copies.length > 0 && copies.every(hasFailed) && idleMs >= (isNearlyFull ? stalledMs.nearlyFull : stalledMs.withRoom)
+    if (copies.length === 0 || !copies.every(hasFailed)) return false
+    return this.#parts.nowMs() - this.#lastBlockAt(pin, copies) >= (isNearlyFull ? stalledMs.nearlyFull : stalledMs.withRoom)
   }
 
   /** Beyond the bound, the shortest lifetimes go, because they add least to a claim. */
@@ -93,13 +110,21 @@ export class ArrivingPins {
     this.#unfinished = recent.sort((one, other) => lifetimeOf(other) - lifetimeOf(one)).slice(0, unfinished.max / 2)
   }
 
-  /** Every attempt first counts the blocks that its holder has already, so only a higher count than before is progress. */
+  /**
+   * The latest time at which the last block may have come. A status does not tell, so the wait begins when this peer first sees the failure.
+   * Every attempt first counts the blocks that its holder has already, so only a higher figure than before is progress.
+   */
   #lastBlockAt(pin: Pin, copies: readonly PeerStatus[]): number {
-    const nodes = copies.reduce((sum, { progress }) => sum + (progress?.nodes ?? 0), 0)
-    const known = this.#progress.get(pin.cid) ?? { nodes: 0, seenAt: this.agreedAt(pin) }
-    const progress = nodes > known.nodes ? { nodes, seenAt: this.#parts.nowMs() } : known
-    if (progress.nodes > 0) this.#progress.set(pin.cid, progress)
-    return progress.seenAt
+    const known = this.#failing.get(pin.cid)
+    const nodes = Math.max(known?.nodes ?? 0, ...copies.map(({ progress }) => progress?.nodes ?? 0))
+    const fetchedMs = Math.max(known?.fetchedMs ?? 0, this.#fetchedMs.get(pin.cid) ?? 0)
+    // So many failures are a list of dead CIDs, which must not keep all garbage for ever.
+    if (known === undefined && nodes + fetchedMs === 0 && this.#failing.size >= rememberedMax) return this.agreedAt(pin)
+    const checkedAt = this.#parts.nowMs()
+    const lastBlockAt = known?.nodes === nodes && known.fetchedMs === fetchedMs ? known.lastBlockAt : checkedAt
+    if (known !== undefined || this.#failing.size < 2 * rememberedMax)
+      this.#failing.set(pin.cid, { nodes, fetchedMs, lastBlockAt, checkedAt })
+    return lastBlockAt
   }
 }
 

@@ -68,6 +68,7 @@ function factsOf({
   ipfs,
   admission,
   owners,
+  monitor,
   health,
   peers
 }: Core): Omit<GraceRetentionParts, 'arriving' | 'lists' | 'pauses'> {
@@ -83,6 +84,8 @@ function factsOf({
     hasArrived: pin => health.arrivals.of(pin) === 'arrived',
     isOurs: pin => holds(self, pin),
     ownerOf: pin => owners.latestPrefixOf(pin),
+    longFetches: () =>
+      peers.roster.ids.flatMap(id => (id === self ? ipfs.tracker.partial.reportSection : monitor.of(id)?.report.longFetches) ?? []),
     nowMs: peers.time.latestMs
   }
 }

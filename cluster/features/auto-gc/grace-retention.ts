@@ -12,7 +12,7 @@ import type { PauseWatch } from './pause-watch.ts'
 
 export interface GraceRetentionParts extends KeptBlocksParts, ArrivingPinsParts {
   readonly grace: Pick<GracePeriods, 'entries' | 'unknownAt' | 'forget'>
-  readonly arriving: Pick<ArrivingPins, 'agreedAt' | 'inheritedSince' | 'hasStalled'>
+  readonly arriving: Pick<ArrivingPins, 'onSearch' | 'agreedAt' | 'inheritedSince' | 'hasStalled'>
   readonly partial: Pick<PartialCopies, 'spared'>
   readonly pauses: Pick<PauseWatch, 'isLifted' | 'claims'>
   /** Whether this peer should hold the pin. */
@@ -38,7 +38,7 @@ export class GraceRetention implements Retention {
   readonly #ownPins = new Set<Cid>()
   readonly #walked = new Set<GraceEntry>()
   /** Versions of MFS share nearly all their blocks, so no pass walks those again. */
-  readonly #visitedInMfs = newVisited()
+  #visitedInMfs = newVisited()
   #searchedAt = 0
   #garbage: readonly GraceEntry[] = []
 
@@ -54,6 +54,7 @@ export class GraceRetention implements Retention {
 
   onSearch(): void {
     this.#searchedAt = this.#parts.nowMs()
+    this.#parts.arriving.onSearch()
   }
 
   async onIncomplete(pin: Pin, status: PinStatus, options: Abortable): Promise<void> {
@@ -82,6 +83,8 @@ export class GraceRetention implements Retention {
     await this.#addEntries(limited, visited, limit).catch(error => {
       options.signal?.throwIfAborted()
       if (!limit.signal.aborted) throw error
+      // It has nodes whose links were not entered.
+      this.#visitedInMfs = newVisited()
     })
     for (const entry of unwalked) this.#walked.add(entry)
   }

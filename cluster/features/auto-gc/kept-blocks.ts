@@ -1,5 +1,6 @@
 /** Gathers the blocks that one collection keeps: it walks their DAGs as far as Kubo has them, and passes them to `kept-lists.ts`. */
 import { blockCid, inlineBytes, isRaw, rawCid } from '../../../src/blocks/cids.ts'
+import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import type { Cid } from '../../../src/types.ts'
@@ -60,8 +61,14 @@ export class KeptBlocks {
   async flush(options: Abortable): Promise<void> {
     const blocks = [...this.#unlisted]
     this.#unlisted = new Set()
-    this.#listed += blocks.length
-    if (blocks.length > 0) await this.#parts.lists.pin(blocks, options)
+    try {
+      for await (const list of batches(blocks, listMax)) await this.#parts.lists.pin(list, options)
+      this.#listed += blocks.length
+    } catch (error) {
+      // The collection may go on after the time limit of one walk, and most of these blocks belong to others.
+      for (const cid of blocks) this.#unlisted.add(cid)
+      throw error
+    }
   }
 
   /** @returns the links that still have to be entered */

@@ -3,7 +3,7 @@
  * The links are raw: Kubo does not follow those, so a block that is missing or cannot be decoded neither fails nor stalls the collection.
  */
 import { z } from 'zod'
-import { ClusterError } from '../../../src/errors.ts'
+import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
 import { type Abortable, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import { parseCid } from '../../../src/text/codec.ts'
@@ -20,6 +20,9 @@ export interface KeptListsParts {
 const row = key('p/kept')
 const storedLists = z.array(z.string().transform(parseCid))
 const retryMs = 5_000
+const noSpace = refused(
+  'nothing was collected: the disk has no space for the list of the blocks that may still be needed. Free some MB on it, or run "flotilla ipfs gc", which takes those blocks too'
+)
 
 export class KeptLists {
   readonly #wakeup = new Wakeup()
@@ -49,7 +52,9 @@ export class KeptLists {
       this.#inUse.add(list)
       return this.#save()
     }
-    await this.#parts.batches.pinList(blocks, { beforePin, ...options })
+    await this.#parts.batches.pinList(blocks, { beforePin, ...options }).catch(error => {
+      throw /no space left on device/.test(messageOf(error)) ? noSpace : error
+    })
   }
 
   /** Removes the pins of all lists. It never rejects: the worker tries again, and reports what is wrong. */

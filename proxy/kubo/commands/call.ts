@@ -116,7 +116,7 @@ function formatOf(encoding = 'json'): Format | undefined {
 }
 
 /** `undefined` if Kubo cannot read it: Kubo then answers without running the command. */
-function timeoutOf(timeout: string | undefined): number | null | undefined {
+export function timeoutOf(timeout: string | undefined): number | null | undefined {
   return timeout === undefined ? null : tryParse(() => Math.max(0, parseGoDuration(timeout)))
 }
 

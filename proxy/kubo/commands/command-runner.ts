@@ -1,7 +1,7 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
-import type { PlannedPin, UploadApi, UploadPermit } from '../../../src/api/upload-pipeline.ts'
+import type { PlannedPin, UploadApi } from '../../../src/api/upload-pipeline.ts'
 import { type ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
@@ -115,7 +115,7 @@ export class CommandRunner {
       kubo: new ForCaller(upstream, authorization),
       mayUseKubo: caller === undefined || caller.may === 'administer',
       names,
-      onManualUnpin: cid => uploads.onManualUnpin(cid),
+      leases: uploads,
       resolveElsewhere: failover && ((query, outage) => failover.resolve(query, outage, limit.signal)),
       waitFor,
       keepsTrying: this.#settings.keepsTrying,
@@ -208,17 +208,14 @@ export class CommandRunner {
     const archives = upload.takesArchives && typeof form !== 'string' ? new ArchiveForm(form.boundary) : undefined
     let meter: UploadMeter | undefined
     using held = new DisposableStack()
-    let permit: UploadPermit | undefined
     let lease: UploadLease | undefined
     let pin: PinOptions = {}
     try {
       if (call.name === 'add') pin = clusterOptionsIn(call.query, this.#settings.optionBytesMax)
-      const admission = { prefix: caller?.prefix, signal: context.signal }
       if (!call.flag('only-hash', false)) {
         const boundary = typeof form === 'string' ? undefined : form.boundary
         const stored = { command: call.name, pins: asksForPins(command, call), changesMfs: addsToMfs(call.query), boundary }
-        permit = held.use(await uploads.admit('proxy', admission))
-        lease = held.use(await UploadLease.begin(uploads, { ...stored, ...admission }))
+        lease = held.use(await UploadLease.begin(uploads, { ...stored, port: 'proxy', prefix: caller?.prefix, signal: context.signal }))
       }
       if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
@@ -236,6 +233,7 @@ export class CommandRunner {
         : given
     const hasHost = headerOf(head.headers, 'host') !== undefined
     using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, { ...pin, caller }) : undefined
+    const permit = lease?.permit
     using limit = new AbortScope([context.signal, permit?.signal, lease?.signal])
     const fits = (bytes: number): boolean => {
       const refusal = permit?.count(bytes)

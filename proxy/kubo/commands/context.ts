@@ -1,6 +1,7 @@
 /** What the function of a command gets, and the steps that several commands share. */
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { type CopyLevel, copyLevels, followOptionsOf } from '../../../src/api/copy-levels.ts'
+import type { LeaseApi } from '../../../src/api/leases.ts'
 import { type ClusterError, ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
@@ -25,8 +26,7 @@ export interface CallContext {
   /** Whether the client may see and change what is Kubo's own. Of tokens, only one that may administer can. */
   readonly mayUseKubo: boolean
   readonly names: OwnNameMatcher
-  /** See `LeaseApi.onManualUnpin`. */
-  readonly onManualUnpin: (cid: Cid) => void
+  readonly leases: Pick<LeaseApi, 'beforeManualUnpin'>
   /** Runs `dag/resolve` on another member. @throws `outage` if none can */
   readonly resolveElsewhere?: ((query: URLSearchParams, outage: ClusterError) => Promise<unknown>) | undefined
   readonly waitFor: ProxyWaitLevel

@@ -26,7 +26,7 @@ export async function pinRemove(context: CommandContext): Promise<void> {
 }
 
 /** @returns whether it was a pin of the cluster */
-async function unpin({ api, author, call, kubo, onManualUnpin }: CommandContext, cid: Cid, turn: RootTurn): Promise<boolean> {
+async function unpin({ api, author, call, kubo, leases }: CommandContext, cid: Cid, turn: RootTurn): Promise<boolean> {
   const { signal } = turn
   const isRecursive = call.flag('recursive', true)
   try {
@@ -47,7 +47,7 @@ async function unpin({ api, author, call, kubo, onManualUnpin }: CommandContext,
   const isQueued = peers.values().some(({ status }) => status === 'unpin_queued')
   if (heldUntil !== undefined || isQueued) throw kuboError('not pinned or pinned indirectly')
   // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the proxy could remove it.
-  onManualUnpin(cid)
+  await leases.beforeManualUnpin(cid, { signal })
   await kubo.json('pin/rm', { arg: cid, recursive: String(isRecursive) }, signal)
   return false
 }

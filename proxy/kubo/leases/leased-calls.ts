@@ -2,10 +2,13 @@
 import type { Lease, LeaseApi } from '../../../src/api/leases.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { AbortScope } from '../../../src/runtime/lifetime.ts'
+import { timeoutOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import type { Decision, FinalDecision } from '../http/connection.ts'
 import type { RequestHead } from '../http/head.ts'
 import type { Outcome, PassPermit } from '../http/pass-through.ts'
+import { readQuery, splitTarget } from '../http/target.ts'
+import type { Upstream } from '../http/upstream.ts'
 import { contentReadOf } from '../reads/content-read.ts'
 import { NamedCids } from './named-cids.ts'
 import type { Storing } from './storing-commands.ts'
@@ -17,6 +20,7 @@ export interface LeasedCall {
   readonly storing: Storing
   /** See `LeaseOptions`. */
   readonly prefix: string | undefined
+  readonly upstream: Pick<Upstream, 'onOutage'>
   /** Whether Kubo is going to accept this client for the command. */
   readonly isAuthorized: (command: string) => Promise<boolean>
   /** How the call would be served without a lease. It is asked after the wait for one. */
@@ -29,11 +33,15 @@ export function leasedCall(leases: LeaseApi, call: LeasedCall): Decision {
 
 async function store(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): Promise<FinalDecision> {
   const { storing, prefix } = call
+  // These waits come before Kubo gets the call, so they have to end as Kubo would end it.
+  const ms = timeoutOf(readQuery(splitTarget(call.head.target).query).get('timeout')?.[0]) ?? null
+  using waiting = new AbortScope([signal], { ms, reason: () => new Error('context deadline exceeded') })
+  using _subscription = call.upstream.onOutage(outage => waiting.abort(outage))
   using held = new DisposableStack()
   try {
-    const lease = held.use(await leases.lease(storing === 'changes mfs' ? 'mfs' : 'unpinned', { prefix, signal }))
+    const lease = held.use(await leases.lease(storing === 'changes mfs' ? 'mfs' : 'unpinned', { prefix, signal: waiting.signal }))
     const answer = held.use(new StoredByAnswer(lease, storing))
-    await fetchLinkedUpload(leases, call, signal)
+    await fetchLinkedUpload(leases, call, waiting.signal)
     const decision = await finalDecision(call, signal)
     if (decision.kind === 'serve') return decision
     const own = held.use(decision.permit)
@@ -46,8 +54,9 @@ async function store(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): P
     answer.onSent()
     return { ...decision, permit: { ...listeners, signal: ended.signal, [Symbol.dispose]: () => permit.dispose() } }
   } catch (error) {
-    if (!(error instanceof ClusterError) && !signal.aborted) throw error
-    return { kind: 'serve', serve: async ({ response }) => sendFailure(response, error) }
+    if (!(error instanceof ClusterError) && !waiting.signal.aborted) throw error
+    const failure: unknown = waiting.signal.reason ?? error
+    return { kind: 'serve', serve: async ({ response }) => sendFailure(response, failure) }
   }
 }
 

@@ -5,7 +5,7 @@ import { readQuery, splitTarget } from '../http/target.ts'
 /**
  * - `named`: blocks below the CIDs in its answer.
  * - `changes mfs`: it writes into MFS. Its answer may name CIDs too.
- * - `shows mfs`: nothing, but its answer names a CID in MFS.
+ * - `shows mfs`: nothing, but its answer may name CIDs in MFS.
  * - `unknown`: anything.
  */
 export type Storing = 'named' | 'changes mfs' | 'shows mfs' | 'unknown'
@@ -14,7 +14,7 @@ export type Storing = 'named' | 'changes mfs' | 'shows mfs' | 'unknown'
 const storeNothing: ReadonlySet<string> = new Set([
   ...['bitswap', 'bootstrap', 'cat', 'cid', 'commands', 'config', 'dht', 'diag', 'dns', 'get', 'id', 'key', 'log', 'ls', 'mount'],
   ...['multibase', 'name', 'p2p', 'ping', 'provide', 'pubsub', 'refs', 'resolve', 'routing', 'shutdown', 'stats', 'swarm', 'version'],
-  ...['block/get', 'block/rm', 'block/stat', 'dag/export', 'dag/get', 'dag/resolve', 'dag/stat', 'files/ls', 'files/read'],
+  ...['block/get', 'block/rm', 'block/stat', 'dag/export', 'dag/get', 'dag/resolve', 'dag/stat', 'files/read'],
   ...['filestore/dups', 'filestore/ls', 'filestore/verify', 'object/data', 'object/diff', 'object/get', 'object/links', 'object/stat'],
   ...['pin/add', 'pin/ls', 'pin/remote', 'pin/rm', 'pin/update', 'pin/verify'],
   ...['repo/gc', 'repo/ls', 'repo/stat', 'repo/verify', 'repo/version']
@@ -23,7 +23,7 @@ const changeMfs = ['chcid', 'chmod', 'cp', 'mkdir', 'mv', 'rm', 'touch', 'write'
 const known: ReadonlyMap<string, Storing> = new Map([
   ...['add', 'block/put', 'dag/put', 'object/new', 'object/patch', 'object/put'].map(name => [name, 'named'] as const),
   ...changeMfs.map(name => [name, 'changes mfs'] as const),
-  ...['files/flush', 'files/stat'].map(name => [name, 'shows mfs'] as const)
+  ...['files/flush', 'files/ls', 'files/stat'].map(name => [name, 'shows mfs'] as const)
 ])
 
 /** @param path of the request, decoded @returns `undefined` if the call stores nothing */

@@ -1,9 +1,11 @@
-/** The lease of an upload that a server sends to Kubo itself. Of an upload that pins, it also tells the peer what the client has uploaded. */
+/** The permit and the lease of an upload that a server sends to Kubo itself. It also tells the peer what the client has pinned by it. */
 import type { Lease, LeaseApi, LeaseKind, LeaseOptions } from '../../../src/api/leases.ts'
+import type { UploadApi, UploadPermit } from '../../../src/api/upload-pipeline.ts'
 import { ImportedBlocks } from './imported-blocks.ts'
 import { cidsIn } from './named-cids.ts'
 
 export interface LeasedUpload extends LeaseOptions {
+  readonly port: 'rest' | 'proxy'
   readonly command: string
   /** Whether it asks for pins. */
   readonly pins: boolean
@@ -13,6 +15,8 @@ export interface LeasedUpload extends LeaseOptions {
 }
 
 export class UploadLease implements Disposable {
+  /** It is disposed of with this. */
+  readonly permit: UploadPermit | undefined
   readonly #leases: Pick<LeaseApi, 'onUploaded'>
   readonly #pins: boolean
   /** `undefined` if Kubo's own pins cover all that the upload stores. */
@@ -22,16 +26,32 @@ export class UploadLease implements Disposable {
   #hasUnpinnedRoot = false
   #hasEnded = false
 
-  private constructor(leases: Pick<LeaseApi, 'onUploaded'>, { command, pins, boundary }: LeasedUpload, lease: Lease | undefined) {
+  private constructor(
+    leases: Pick<LeaseApi, 'onUploaded'>,
+    { command, pins, boundary }: LeasedUpload,
+    { lease, permit }: { readonly lease: Lease | undefined; readonly permit: UploadPermit | undefined }
+  ) {
+    this.permit = permit
     this.#leases = leases
     this.#pins = pins
     this.#lease = lease
     this.#archives = command === 'dag/import' ? new ImportedBlocks(boundary ?? '') : undefined
   }
 
-  static async begin(leases: Pick<LeaseApi, 'lease' | 'onUploaded'>, upload: LeasedUpload): Promise<UploadLease> {
+  /**
+   * A collection first holds back permits and uploads without a pin, and only later the other leases. It waits for whatever an upload has
+   * by then, so each upload asks in that order.
+   *
+   * @throws ClusterError as `UploadApi.admit`
+   */
+  static async begin(uploads: Pick<UploadApi, 'admit' | 'lease' | 'onUploaded'>, upload: LeasedUpload): Promise<UploadLease> {
     const kind = kindOf(upload)
-    return new UploadLease(leases, upload, kind && (await leases.lease(kind, upload)))
+    using held = new DisposableStack()
+    const early = kind === 'unpinned' ? held.adopt(await uploads.lease(kind, upload), endAfterFailure) : undefined
+    const permit = held.use(await uploads.admit(upload.port, upload))
+    const lease = early ?? (kind && (await uploads.lease(kind, upload)))
+    held.move()
+    return new UploadLease(uploads, upload, { lease, permit })
   }
 
   /** See `Lease.signal`. */
@@ -67,11 +87,15 @@ export class UploadLease implements Disposable {
 
   /** What a failed upload has stored beyond the CIDs that its client got is garbage. */
   [Symbol.dispose](): void {
-    if (this.#hasEnded) return
+    if (!this.#hasEnded && this.#lease !== undefined) endAfterFailure(this.#lease)
     this.#hasEnded = true
-    this.#lease?.markKnown()
-    this.#lease?.[Symbol.dispose]()
+    this.permit?.[Symbol.dispose]()
   }
+}
+
+function endAfterFailure(lease: Lease): void {
+  lease.markKnown()
+  lease[Symbol.dispose]()
 }
 
 function kindOf({ command, pins, changesMfs }: LeasedUpload): LeaseKind | undefined {

@@ -144,3 +144,14 @@ test('a hold has only its kinds of calls wait, and only the calls of customers c
   await held
   assert.equal(leases.running.length, 3)
 })
+
+test('an unpin that comes after the last list of a collection has begun waits for its end', async () => {
+  const { leases, entries } = await open()
+  const hold = leases.hold(['import'])
+  const unpinning = leases.beforeUnpin(root, {})
+  await setImmediate()
+  assert.deepEqual(entries(), [])
+  hold[Symbol.dispose]()
+  await unpinning
+  assert.equal(entries().length, 1)
+})

@@ -190,6 +190,7 @@ test('a nearly full member gives way to an upload without a pin once, and then h
   const waiting = [call(proxy, 'block/put', formOf('a')), call(proxy, 'files/mkdir?arg=/a')]
   await sleep(2_000)
   const passed = () => kubo.calls.filter(one => /^(block|files)\//.test(one)).length
+  assert.match((await call(proxy, 'files/mkdir?arg=/b&timeout=1s')).text, /context deadline exceeded/)
   assert.equal(passed(), 1)
   await cluster.pauseAutoGc()
   await Promise.all(waiting)

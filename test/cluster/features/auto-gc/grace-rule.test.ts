@@ -55,29 +55,47 @@ test('unknown blocks stop a collection for a pin that may need them, but those o
 })
 
 function arrivingPin(timestamp = 0) {
-  const time = { ms: 0 }
-  const arriving = new ArrivingPins({ nowMs: () => time.ms, hasArrived: ({ name }) => name === 'arrived', ownerOf: () => undefined })
+  const [time, fetched] = [{ ms: 0 }, { ms: 0 }]
+  const arriving = new ArrivingPins({
+    nowMs: () => time.ms,
+    longFetches: () => [[examplePin.cid, fetched.ms]],
+    hasArrived: ({ name }) => name === 'arrived',
+    ownerOf: () => undefined
+  })
   const pin: Pin = { ...examplePin, timestamp }
   arriving.onPins([{ cid: pin.cid, before: undefined, after: pin } as PinChange])
   const hasStalled = (copies: readonly Partial<PeerStatus>[], isNearlyFull = false) => {
     const peers = new Map(copies.map((copy, number) => [String(number), { attemptCount: 0, progress: null, ...copy }]))
+    arriving.onSearch()
     return arriving.hasStalled(pin, { peers } as unknown as PinStatus, { isNearlyFull })
   }
-  return { time, arriving, pin, hasStalled }
+  return { time, fetched, arriving, pin, hasStalled }
 }
 
-test('a pin has stalled only once every holder has failed, and no new block has come for a while', () => {
+test('a pin has stalled only once every holder has failed, and this peer has seen no progress for a while since', () => {
   const { time, hasStalled } = arrivingPin()
   const failed = { status: 'pin_error', attemptCount: 1 } as const
-  time.ms = minuteMs
+  time.ms = 5 * hourMs
+  assert.deepEqual([hasStalled([failed]), hasStalled([failed], true)], [false, false])
+  time.ms += minuteMs
   assert.deepEqual([hasStalled([failed]), hasStalled([failed, { status: 'remote' }], true)], [false, true])
-  time.ms = hourMs
+  time.ms += hourMs
   assert.equal(hasStalled([failed, { status: 'pinning', attemptCount: 3 }]), true)
   for (const status of ['pin_queued', 'pinning', 'cluster_error'] as const) assert.equal(hasStalled([failed, { status }]), false, status)
   const retrying = (nodes: number) => [{ status: 'pinning', attemptCount: 1, progress: { nodes, bytes: null } }] as const
   assert.equal(hasStalled(retrying(5)), false)
-  time.ms = 2 * hourMs
+  time.ms += hourMs
   assert.deepEqual([hasStalled(retrying(3)), hasStalled(retrying(5)), hasStalled(retrying(6))], [true, true, false])
+})
+
+test('the progress of a long fetch counts although this peer sees its holder only between attempts', () => {
+  const { time, fetched, hasStalled } = arrivingPin()
+  const stalled = [10_000, 20_000, 20_000].map(ms => {
+    time.ms += hourMs
+    fetched.ms = ms
+    return hasStalled([{ status: 'pin_error', attemptCount: 1 }])
+  })
+  assert.deepEqual(stalled, [false, false, true])
 })
 
 test('neither the old date of an import nor a repeated request moves the time at which a pin was agreed', () => {

@@ -29,8 +29,8 @@ async function imported(archives: readonly Buffer[], pinned: readonly (readonly 
     [Symbol.dispose]() {}
   }
   {
-    const call = { command: 'dag/import', pins: pinned.length > 0, boundary: 'edge' }
-    using upload = await UploadLease.begin({ lease: async () => lease, onUploaded() {} }, call)
+    const call = { port: 'proxy', command: 'dag/import', pins: pinned.length > 0, boundary: 'edge' } as const
+    using upload = await UploadLease.begin({ admit: async () => undefined, lease: async () => lease, onUploaded() {} }, call)
     for (const bytes of archives) upload.read(Buffer.concat([Buffer.from('--edge\r\nA: b\r\n\r\n'), bytes, Buffer.from('\r\n')]))
     upload.read(Buffer.from('--edge--'))
     for (const [cid, PinErrorMsg] of pinned) upload.onLine(JSON.stringify({ Root: { Cid: { '/': cid }, PinErrorMsg } }))
