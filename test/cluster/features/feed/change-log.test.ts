@@ -35,7 +35,8 @@ test('its memory is bounded, and it knows from where on nothing is missing', () 
 })
 
 test('once it is full, its heap stays within a tenth of that size', () => {
-  setFlagsFromString('--expose-gc')
+  // An optimizing compiler works in the background, and can keep a replaced array alive until its job is done.
+  for (const flag of ['--expose-gc', '--no-opt', '--no-maglev']) setFlagsFromString(flag)
   const gc: () => void = runInNewContext('gc')
   const heap = () => {
     gc()
