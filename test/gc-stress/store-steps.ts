@@ -124,8 +124,10 @@ async function patch(client: Client): Promise<boolean> {
   return true
 }
 
-function beginGrace({ world, member, isCustomer }: Client, root: Content, beganAt: number): void {
-  const expiresAt = beganAt + (isCustomer && member.isNearlyFull ? minuteMs : hourMs)
+function beginGrace({ world, member, isCustomer, step }: Client, root: Content, beganAt: number): void {
+  // An import that asks for pins may go to another member, before anybody knows that it has no root.
+  const mayBeNearlyFull = member.isNearlyFull || step.startsWith('rootless')
+  const expiresAt = beganAt + (isCustomer && mayBeNearlyFull ? minuteMs : hourMs)
   world.ledger.begin({ reason: 'stored without a pin', root, parts: [root], expiresAt })
 }
 

@@ -177,7 +177,9 @@ export class CommandRunner {
     const { ports, caller, failover } = client
     const relayed = { gate: this.gate, ports, hasToken: caller !== undefined }
     using exchange = new ReplayableExchange(original)
-    if (uploads.isCollecting() && (await failover?.offer(exchange, relayed))) return
+    // Blocks without a pin are of use in this Kubo alone.
+    const mayGoElsewhere = uploads.isCollecting() && asksForPins(command, context.call)
+    if (mayGoElsewhere && (await failover?.offer(exchange, relayed))) return
     const isDown = upstream.state === 'unresponsive' || (upstream.state === 'stopped' && !client.isKuboUp)
     let outage = isDown ? upstream.outage : undefined
     if (outage === undefined) {

@@ -92,4 +92,10 @@ test('while Kubo collects garbage, it still gets the whole of an upload that a m
     bodies.map(text => text.includes('the archive')),
     [true, true]
   )
+  // An import that pins nothing is not even offered.
+  assert.equal((await call(proxy, 'dag/import?local-only=true', { body })).status, 200)
+  assert.deepEqual(
+    [kubo.calls.some(one => one.includes('local-only')), member.calls.some(one => one.includes('local-only'))],
+    [true, false]
+  )
 })
