@@ -196,9 +196,10 @@ export async function measuredMembers(
   return candidates().map(candidate => {
     const size = all.find(({ peer, error }) => peer === candidate.id && error === '')
     if (size === undefined || candidate.freeBytes === null) return candidate
-    const repoBytes = Number(size.repoBytes)
-    const capacityBytes = Math.min(Number(size.maxBytes), repoBytes + (reportOf(candidate.id)?.kuboDiskBytes ?? Number.POSITIVE_INFINITY))
-    return { ...candidate, repoBytes, capacityBytes, freeBytes: Math.max(0, capacityBytes - repoBytes) }
+    // The reserve follows from the limit, so that must be as new as the sizes.
+    const [repoBytes, maxBytes] = [Number(size.repoBytes), Number(size.maxBytes)]
+    const capacityBytes = Math.min(maxBytes, repoBytes + (reportOf(candidate.id)?.kuboDiskBytes ?? Number.POSITIVE_INFINITY))
+    return { ...candidate, repoBytes, maxBytes, capacityBytes, freeBytes: Math.max(0, capacityBytes - repoBytes) }
   })
 }
 
