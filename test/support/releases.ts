@@ -17,10 +17,11 @@ export const releases = {
   '0.3.0': '0630ecc1780505c1eb5e161df5e7a6de5be982c0',
   '0.4.0': 'f4de16157e0e1a78a6dfed95f4608b3c5275f16a',
   '0.5.0': '0e1bb1727a61a2d496504d34b28dc3499d639c04',
-  '0.6.0': '5b4a2f4b2811e872ee52e1c0e121a3f336efb510'
+  '0.6.0': '5b4a2f4b2811e872ee52e1c0e121a3f336efb510',
+  '0.7.0': '0de2b56f7488b422bd659e7497bed234d8c8e023'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
-export const released = releases['0.6.0']
+export const released = releases['0.7.0']
 
 interface Checkout extends AsyncDisposable {
   readonly folder: string
