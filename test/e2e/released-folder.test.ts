@@ -1,4 +1,4 @@
-/** The last release makes a folder, fills its tables, and writes a backup. This version must show the same state from both. */
+/** Each release since 0.3.0 makes a folder, fills its tables, and writes a backup. This version must show the same state from both. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -26,7 +26,9 @@ for (const [consensus, version] of [
   ['raft', '0.5.0'],
   ['etcd', '0.5.0'],
   ['raft', '0.6.0'],
-  ['etcd', '0.6.0']
+  ['etcd', '0.6.0'],
+  ['raft', '0.7.0'],
+  ['etcd', '0.7.0']
 ] as const) {
   const skip = reason || (consensus === 'etcd' && withoutEtcd)
   // Evidence for: Upgrade

@@ -106,7 +106,7 @@ async function upgrade(consensus: 'raft' | 'etcd'): Promise<void> {
     if (number < 2) await checkTablesInMixedCluster(cluster, number)
     // It is large enough for a pipeline, which runs through old and new peers.
     await upload(0, randomBytes(3 << 20).toString('hex'))
-    // The old peer accepts this value only if every member reports its capability.
+    // Until the last step, it is an old peer that changes the configuration.
     await using last = cluster.client(2)
     await last.changeConfig({ set: { pin_wait: 'available' } })
     await last.changeConfig({ unset: ['pin_wait'] })

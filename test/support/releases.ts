@@ -52,9 +52,10 @@ export async function releasedProgram(commit: string): Promise<string> {
   return join(cached, 'cli/bin.js')
 }
 
-/** Takes the keys and values that no release knows out of a new `service.json`, if `command` runs a release: that would refuse the file. */
+/** Takes what came with 0.7.0 out of a new `service.json`, if `command` runs an earlier release: that would refuse the file. */
 export async function fitConfigTo(command: readonly string[], folder: string): Promise<void> {
-  if (!command.some(word => word.includes('bundled-releases'))) return
+  const program = command.find(word => word.includes('bundled-releases'))
+  if (program === undefined || program.includes(releases['0.7.0'])) return
   const file = join(folder, 'service.json')
   const config = JSON.parse(await readFile(file, 'utf8'))
   delete config.flotilla.read_from_holders
