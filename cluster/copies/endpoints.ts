@@ -226,7 +226,7 @@ export const listManual = endpoint('copies/manual', {
   timeoutMs: 5_000
 })
 
-/** Those of the pins for which the peer keeps an old version whose pin was removed. 0.6.0 does not serve it. */
+/** Those of the pins for which the peer keeps an old version whose pin was removed. */
 export const listKeptFor = endpoint('copies/old-versions', {
   request: z.array(binaryCid).max(queryPinsMax),
   response: z.array(binaryCid).max(queryPinsMax),

@@ -18,7 +18,6 @@ export type EstimateMissing = (pin: StatedPin, members: readonly PeerId[], optio
 /** An estimate fetches some inner blocks, and a repair waits for it. */
 const estimateMs = 8_000
 
-/** COMPAT(0.6.0): such a peer does not serve it. */
 const missingBytes = endpoint('copies/missing-bytes', {
   request: tuple({ cid: binaryCid, bytes: z.number().nonnegative() }),
   response: z.number().nonnegative().nullable(),

@@ -14,9 +14,6 @@ import type { Table } from '../state/tables/table.ts'
 const coreCapabilities = ['invitations', 'machines', 'tokens', 'changes', 'trash'] as const
 type CoreCapability = (typeof coreCapabilities)[number]
 
-/** COMPAT(0.6.0): its peers ask for these. This version only reports them. */
-const formerCapabilities = ['wait-available', 'demotion'] as const
-
 /** Each agreed table is a capability too, and is reported by its name. */
 export type Capability = CoreCapability | Table
 
@@ -38,7 +35,7 @@ export class Capabilities {
 
   constructor(parts: CapabilitiesParts) {
     this.#parts = parts
-    this.names = [...coreCapabilities, ...formerCapabilities, ...parts.pinset.tables.map(({ name }) => name)]
+    this.names = [...coreCapabilities, ...parts.pinset.tables.map(({ name }) => name)]
     const repeated = this.names.find((name, at) => this.names.indexOf(name) !== at)
     if (repeated !== undefined) throw new Error(`the name of the table ${repeated} is that of another capability`)
   }

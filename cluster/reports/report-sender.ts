@@ -22,7 +22,7 @@ export interface ReportSenderParts {
 }
 
 const channel = 'health'
-/** An empty message here asks for a report. A peer of 0.6.0 ignores it. */
+/** An empty message here asks for a report. */
 const requestChannel = 'health-request'
 /** Changes within this time share a report. */
 const debounceMs = 500
