@@ -11,6 +11,8 @@ import { socketAddressOf, urlOf } from '../src/text/address.ts'
 import { bin } from './support/command.ts'
 import { DaemonProcess } from './support/daemon-process.ts'
 
+// Covers: docker-entrypoint.sh, Dockerfile, cli/commands/init.ts, cli/folder
+
 const script = await readFile(resolve(import.meta.dirname, '../docker-entrypoint.sh'), 'utf8')
 
 type Variables = Readonly<Record<string, string>>

@@ -10,7 +10,8 @@ import { parseArgs } from 'node:util'
 import { ensureKubo } from '../cli/up/kubo-binary.ts'
 import { nemeses } from './chaos/nemeses.ts'
 import { whyNoChaos } from './chaos/requirements.ts'
-import { type Check, root, runChecks, testFile } from './support/checks.ts'
+import { type Check, root } from './support/check-process.ts'
+import { runChecks, testFile } from './support/checks.ts'
 import { withoutEtcd } from './support/etcd.ts'
 import { clockFor } from './support/test-kinds.ts'
 
@@ -65,8 +66,8 @@ function testFiles(pattern: RegExp, variables: Readonly<Record<string, string>>)
     }))
 }
 
-function partOfGate(part: string, flag: string): Check[] {
-  const args = ['--part', part, flag]
+function partOfGate(part: string, ...flags: readonly string[]): Check[] {
+  const args = ['--part', part, ...flags]
   return [{ name: `npm run test:all -- ${args.join(' ')}`, command: process.execPath, args: ['test/run.ts', '--all', ...args] }]
 }
 
@@ -104,7 +105,7 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
       TEST_RUNS_FACTOR: `${amounts.runsFactor}`
     }),
   freeze: () => partOfGate('deterministic', '--freeze'),
-  lag: () => partOfGate('daemons', '--lag'),
+  lag: () => partOfGate('daemons', '--lag', '--own-processes'),
   durations: () =>
     testFiles(/^import .*\b((checkDuration|timed|isLongRun)\b.*\/long-run\.ts'|consensusSuite)/m, { TEST_TIMED: '1', TEST_CLOCK: 'real' }),
   'chaos:raft': () => chaos('raft'),
@@ -125,6 +126,6 @@ const checks = parts
     )
   )
 console.log(`Seed ${seed}, ${checks.length} checks. Each is printed as the command that repeats it.`)
-const hasPassed = await runChecks(checks, { limitMs: runMs, untested })
+const { hasPassed } = await runChecks(checks, { limitMs: runMs, untested })
 console.log(`The seed was ${seed}`)
 process.exit(hasPassed ? 0 : 1)

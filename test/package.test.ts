@@ -18,6 +18,8 @@ import { openTestServer } from './support/rest.ts'
 import { testCluster } from './support/test-cluster.ts'
 import { until } from './support/until.ts'
 
+// Covers: package.json, package-lock.json, prepare.sh, tsconfig.build.json, cli/bin.js, cli/bundle.js, cli/bundle-client.js, src/index.ts
+
 const run = promisify(execFile)
 const oldest = await oldestNode()
 const nodes = [

@@ -1,15 +1,20 @@
-/** `npm test` and `npm run test:all`. `support/run-options.ts` describes the arguments. */
+/** `npm test`, `npm run test:branch` and `npm run test:all`. `support/run-options.ts` describes the arguments. */
 import { spawnSync } from 'node:child_process'
-import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { matchesGlob, resolve } from 'node:path'
 import { downloadKubo } from '../cli/up/kubo/download.ts'
 import { ensureKubo, findKubo, kuboVersion } from '../cli/up/kubo-binary.ts'
 import { messageOf } from '../src/errors.ts'
-import { type Check, groupedTestFile, root, runChecks, testFile } from './support/checks.ts'
+import { changedFiles } from './support/changed-files.ts'
+import { type Check, type Result, root } from './support/check-process.ts'
+import { groupedTestFile, runChecks, testFile } from './support/checks.ts'
 import { reportCoverage } from './support/coverage.ts'
 import { inShard, readRunOptions, usage } from './support/run-options.ts'
-import { clockFor, withDaemons } from './support/test-kinds.ts'
+import { processesOf } from './support/test-groups.ts'
+import { allTestFiles, clockFor, needsOwnProcess, runsDaemons, sourceOf } from './support/test-kinds.ts'
+import { branchFiles, budgetRemarks, budgets, quickFiles, relatedFiles, smokeTest } from './support/test-selection.ts'
+import { readTimes, recordTimes } from './support/test-times.ts'
 
 if (Number.parseInt(process.versions.node, 10) < 24) {
   console.error(
@@ -28,58 +33,6 @@ if (flags.help) {
 
 /** With `--strict`, a test may be skipped only for these reasons: a package of Debian or Ubuntu is too old, or the test belongs to the long run. */
 const expectedSkips = [/this nginx drops trailers$/, /Caddy before 2\.8 hides that$/, /only "npm run test:long" runs it$/]
-/** An unchanged `ipfs` program pins through any peer, and all Kubos get copies. */
-const smokeTest = 'test/e2e/replication.test.ts'
-/** `npm test` leaves these out. */
-const slow = [
-  'test/e2e/**',
-  'test/gc-stress/**',
-  // Each command is a process.
-  'test/cli/**',
-  'test/docs/{backup-unit,client,https,import,operations,outputs,sites}.test.ts',
-  'test/docker-entrypoint.test.ts',
-  'test/package.test.ts',
-  // Every route in every way.
-  'test/proxy/every-route.test.ts',
-  // Chromium, Prometheus, Caddy, nginx and systemd run on real time, and differ from machine to machine.
-  'test/proxy/dashboard/{backup,capacity,clicks,names,owners,reverse-proxy,takedown,text,transfers}.test.ts',
-  'test/proxy/metrics/alerts.test.ts',
-  'test/docs/{production,serving}.test.ts',
-  'test/src/under-a-path.test.ts',
-  // Real etcds that are killed, cut off, restored and filled.
-  'test/cluster/consensus/{etcd/**,promises.test.ts}',
-  // Simulations. `npm test` runs a few seeds in their place.
-  'test/{sim,sim-copies}/**',
-  'test/cluster/{repair/repair-loop,features/balance/balancer}.test.ts',
-  // It installs the last release.
-  'test/released/operations.test.ts',
-  // Hundreds of steps on whole peers.
-  'test/model/**',
-  'test/cluster/features/names/names.test.ts'
-]
-/** The order of starts. Long groups, and tests that mostly wait, come first: those that only compute fill the processors at the end. */
-const order = [
-  smokeTest,
-  'test/e2e/{chaos,copies,discovery,five-kubos,kubo-setups,monitoring,partial-connectivity,status}.test.ts',
-  'test/cluster/consensus/**',
-  'test/{model,proxy}/**',
-  'test/e2e/**',
-  'test/cluster/net/**',
-  'test/cluster/**',
-  'test/{cli,docs}/**',
-  'test/*.ts',
-  'test/!(sim|sim-copies)/**',
-  'test/**'
-]
-
-/**
- * Files share one process for each of these patterns, and the slow ones another. The first match counts. The groups are fixed, so a file
- * follows the same files in every run. Of the other files, the slow ones have a process each, and the rest share one.
- */
-const groups = ['test/cluster/{consensus,net}/**', 'test/{cluster,model}/**', 'test/proxy/**']
-/** A file that measures the heap or changes how modules are loaded needs a process of its own. */
-const needsOwnProcess = /\b(memoryUsage|registerHooks)\b/
-
 const programs = [
   { name: 'rocksdb', usedBy: /\brocksDbFolder\b/, skipped: 'the store is tested on LevelDB only' },
   { name: 'ipfs-cluster', usedBy: /\bwithoutIpfsCluster\b/, skipped: 'nothing is compared with ipfs-cluster' }
@@ -102,7 +55,7 @@ const types = (name: string, project: string): Check => ({
 const staticChecks: Check[] = [
   types('types', '.'),
   types('types of the dashboard', 'proxy/dashboard/page'),
-  flags.all
+  flags.all || flags.branch
     ? { name: 'lint', command: bin('biome'), args: ['check', '.'] }
     : { name: 'lint of changed files', command: process.execPath, args: ['test/support/lint-changed.ts'] }
 ]
@@ -110,22 +63,21 @@ const packageChecks: Check[] = [
   { name: 'unused code', command: bin('knip'), args: ['--no-progress'] },
   { name: 'lint of the package', command: bin('publint'), args: ['--strict'] }
 ]
-const fewSeeds: Check = {
-  name: 'simulation, seeds 1..5',
-  command: process.execPath,
-  args: ['test/sim/main.ts', '--seeds', '1..5']
-}
 
-const matches = (file: string, globs: readonly string[]) => globs.some(glob => matchesGlob(file, glob))
-const isWanted = (file: string) => (patterns.length > 0 ? matches(file, patterns) : flags.all || file === smokeTest || !matches(file, slow))
-const rankOf = (file: string) => order.findIndex(glob => matchesGlob(file, glob))
-const files = globSync('test/**/*.test.ts', { cwd: root })
-  .filter(isWanted)
-  .map(file => ({ file, rank: rankOf(file) }))
-  .sort((one, other) => one.rank - other.rank || one.file.localeCompare(other.file))
-  .map(({ file }) => file)
+const times = readTimes()
+const allFiles = allTestFiles()
+const changes = flags.branch ? await Promise.try(() => changedFiles(flags.since)).catch(error => exitWith(messageOf(error))) : undefined
+const related = relatedFiles(allFiles, changes?.files ?? [])
+const files = chooseFiles()
+const isQuick = !flags.all && !flags.branch && patterns.length === 0
 const unmatched = patterns.find(pattern => !files.some(file => matchesGlob(file, pattern)))
 if (unmatched !== undefined) exitWith(`no test file matches ${unmatched}: their names end in .test.ts, and they are below test/`)
+if (flags.list) {
+  console.log(files.join('\n'))
+  process.exit(0)
+}
+if (changes !== undefined)
+  console.log(`Changed since ${changes.since}: ${changes.files.length} files. Their tests run first: ${related.size} files.`)
 
 // Daemons and commands start in half the time from the bundle. If this fails, they run from the sources.
 if (!flags.coverage) spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root, stdio: 'inherit' })
@@ -134,25 +86,33 @@ const kuboAdvice = 'put "ipfs" on PATH, name it by KUBO_BIN, or install Go and r
 const kubo = await getKubo().catch(error => exitWith(messageOf(error)))
 const needsKubo = files.find(file => file.startsWith('test/e2e/') && file !== smokeTest)
 if (kubo === undefined && needsKubo !== undefined && flags.part !== 'static') exitWith(`${needsKubo} needs Kubo: ${kuboAdvice}`)
-const tests = files.map(file => {
-  const source = readFileSync(resolve(root, file), 'utf8')
-  const after = programs.filter(({ usedBy }) => usedBy.test(source)).map(({ name }) => `build of ${name}`)
-  const group = groupOf(file)
-  const variables = { TEST_CLOCK: process.env.TEST_CLOCK ?? clockFor(file) }
-  if (group !== undefined && after.length === 0 && !needsOwnProcess.test(source))
-    return { ...groupedTestFile(file, `${group} on ${variables.TEST_CLOCK} time`), variables }
-  return { ...testFile(file, kubo !== undefined && file.startsWith('test/e2e/') ? { ...variables, KUBO_BIN: kubo } : variables), after }
-})
+const tests = testChecks()
 
-function groupOf(file: string): string | undefined {
-  const group = groups.find(glob => matchesGlob(file, glob))
-  return matches(file, slow) ? group && `slow ${group}` : (group ?? 'others')
+function chooseFiles(): string[] {
+  if (patterns.length > 0) return allFiles.filter(file => patterns.some(pattern => matchesGlob(file, pattern)))
+  if (flags.all) return allFiles
+  return flags.branch ? branchFiles(allFiles, related) : quickFiles(allFiles, times)
 }
 
-/** The Kubo of this machine, or else a download, as for `npm start`. A run of all tests compiles one instead, and fails without one. */
+/** In the order of their starts. */
+function testChecks(): Check[] {
+  const buildsOf = (file: string) => programs.filter(({ usedBy }) => usedBy.test(sourceOf(file))).map(({ name }) => `build of ${name}`)
+  const runsAlone = (file: string) => flags['own-processes'] || needsOwnProcess(file)
+  const kindOf = (file: string) => (runsAlone(file) ? file : [runsDaemons(file), clockFor(file), related.has(file), buildsOf(file)].join())
+  const processes = processesOf(files, { times, kindOf, isFirst: file => related.has(file), keepsTogether: patterns.length > 0 })
+  return processes.flatMap((group, number) =>
+    group.map((file): Check => {
+      const variables = { TEST_CLOCK: process.env.TEST_CLOCK ?? clockFor(file), ...(kubo && runsDaemons(file) && { KUBO_BIN: kubo }) }
+      const check = runsAlone(file) ? testFile(file, variables) : groupedTestFile(file, `process ${number}`)
+      return { ...check, variables, after: buildsOf(file), phase: runsDaemons(file) && !isQuick ? 'spare' : 'busy' }
+    })
+  )
+}
+
+/** The Kubo of this machine, or else a download, as for `npm start`. The longer runs compile one instead, and fail without one. */
 async function getKubo(): Promise<string | undefined> {
   if (flags.part === 'static') return undefined
-  if (flags.all) return ensureKubo({ say: line => console.log(line) })
+  if (flags.all || flags.branch) return ensureKubo({ say: line => console.log(line) })
   const found = await findKubo()
   if (found !== undefined) return found
   console.log(`There is no Kubo on this machine. Fetching version ${kuboVersion} …`)
@@ -205,17 +165,28 @@ const isOnlyTests = patterns.length > 0 || flags.coverage || flags.namePattern !
 function checksOfParts(): readonly Check[] {
   const parts: Readonly<Record<string, readonly Check[]>> = {
     static: isOnlyTests ? [] : [...staticChecks, ...packageChecks],
-    deterministic: tests.filter(({ name }) => !matches(name, withDaemons)),
-    daemons: tests.filter(({ name }) => matches(name, withDaemons)).map(check => ({ ...check, phase: 'spare' }))
+    deterministic: tests.filter(({ name }) => !runsDaemons(name)),
+    daemons: tests.filter(({ name }) => runsDaemons(name))
   }
   if (flags.part === undefined) return Object.values(parts).flat()
   return parts[flags.part] ?? exitWith(`--part takes one of ${Object.keys(parts).join(', ')}`)
 }
 
+function remarks(results: readonly Result[]): string[] {
+  if (isOnlyTests) return []
+  const left = allFiles.length - files.length
+  const further = flags.branch ? '' : ' "npm run test:branch" runs those that your changes can have broken.'
+  return [
+    ...budgetRemarks(results, budgets[flags.all ? 'all' : flags.branch ? 'branch' : 'quick']),
+    ...(left > 0 ? [`${left} of ${allFiles.length} test files are left to the gate, "npm test -- --all".${further}`] : [])
+  ]
+}
+
 const recordings = flags.coverage ? recordCoverage() : undefined
 useMemoryForTemporaryFiles()
+if (flags.record) process.env.TEST_RECORDS_TIMES = '1'
 if (flags.lag) process.env.NODE_OPTIONS = `--import=${import.meta.resolve('./support/lag.js')}`
-const ofAllShards = flags.all ? checksOfParts() : [...(isOnlyTests ? [] : [...staticChecks, fewSeeds]), ...tests]
+const ofAllShards = flags.all || flags.branch ? checksOfParts() : [...(isOnlyTests ? [] : staticChecks), ...tests]
 const nameOptions = flags.namePattern === undefined ? [] : [`--test-name-pattern=${flags.namePattern}`]
 const checks = inShard(ofAllShards, flags.shard).map(check => ({ ...check, args: [...nameOptions, ...check.args], isFrozen: flags.freeze }))
 const untested = [
@@ -224,12 +195,15 @@ const untested = [
     ? [`the smoke test ran on the built-in node. To test on Kubo, ${kuboAdvice}`]
     : [])
 ]
-const hasPassed = await runChecks([...(flags.build ? builds : []), ...checks], {
+const { hasPassed, results } = await runChecks([...(flags.build ? builds : []), ...checks], {
   limitMs: 4_800_000,
   untested,
   expectedSkips: flags.strict ? expectedSkips : undefined,
   needsTests: flags.namePattern !== undefined,
-  logFolder: flags.logs
+  logFolder: flags.logs,
+  bail: flags.bail,
+  remarks
 })
+if (flags.record) recordTimes(results, allFiles)
 if (recordings !== undefined) reportCoverage({ root, recordings })
 process.exit(hasPassed ? 0 : 1)

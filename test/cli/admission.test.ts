@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Daemons } from '../support/daemons.ts'
 
+// Covers: cli/daemon, cluster/features/config
+
 test('after "config set admission=invitation", the secret of a stolen machine admits no new identity', async () => {
   await using daemons = await Daemons.open({ peers: 2 })
   const first = await daemons.start(0)

@@ -9,6 +9,8 @@ import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
+// Covers: cli/bin.js, cli/bundle.js
+
 const run = promisify(execFile)
 const root = resolve(import.meta.dirname, '../..')
 let folder = ''

@@ -10,6 +10,8 @@ import { candidatesFor } from '../../cli/completion/candidates.ts'
 import { allCommands } from '../../cli/main.ts'
 import { bin } from '../support/command.ts'
 
+// Covers: cli/completion, cli/main.ts
+
 const run = promisify(execFile)
 
 test('a line is completed with commands, options, choices or paths, by the position of the cursor', async () => {

@@ -8,6 +8,8 @@ import { TestHosts } from '../support/hosts.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/discovery, cli/daemon
+
 async function addressOf(host: TestHost): Promise<string> {
   return `${host.address}/p2p/${JSON.parse(await readFile(join(host.folder, 'identity.json'), 'utf8')).id}`
 }

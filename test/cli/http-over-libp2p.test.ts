@@ -13,6 +13,8 @@ import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-progr
 import { examplePin } from '../support/pins.ts'
 import { collect, streamOf } from '../support/stream.ts'
 
+// Covers: cli/connection.ts, cli/http-client.ts, cluster/net
+
 const skip = withoutIpfsCluster
 const program = join(ipfsClusterFolder, 'ipfs-cluster-ctl')
 

@@ -12,6 +12,8 @@ import { CommandHost } from '../support/command-host.ts'
 import { TestDaemon } from '../support/daemon.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 
+// Covers: cli/config, cli/commands/init.ts, cli/files.ts
+
 const opened = new AsyncDisposableStack()
 after(() => opened.disposeAsync())
 const scratch = await mkdtemp(join(tmpdir(), 'flotilla-inputs-'))

@@ -9,6 +9,8 @@ import { TestHosts } from '../support/hosts.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cli/commands/peers, cli/commands/init.ts, cli/folder
+
 /** The first one has founded a cluster. */
 async function founded(hosts: readonly TestHost[], variables: Record<string, string> = {}): Promise<void> {
   await hosts[0]?.run('flotilla init', { variables })

@@ -10,6 +10,9 @@ import { TestHosts } from '../support/hosts.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cli/daemon, cli/folder
+// Own process: a test reads the arguments of a daemon from the process list.
+
 test('an invitation of one line is enough to join, and its secret is shown nowhere else', async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]

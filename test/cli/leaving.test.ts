@@ -17,6 +17,8 @@ import { settled } from '../support/settled.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cli/commands/peers, cli/commands/recover.ts
+
 /** Members, each with a vote. */
 async function clusterOf(hosts: readonly TestHost[], variables: Record<string, string> = {}): Promise<void> {
   const [first, ...others] = hosts

@@ -6,6 +6,8 @@ import type { TestHost } from '../support/host.ts'
 import { TestHosts } from '../support/hosts.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cli/folder
+
 async function votersAt(host: TestHost): Promise<readonly string[]> {
   await using client = host.client()
   const { peers } = await client.overview()

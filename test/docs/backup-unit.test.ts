@@ -16,6 +16,8 @@ import { TestKubo } from '../support/kubo.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: docs/production, cli/commands/backup
+
 const docs = resolve(import.meta.dirname, '../../docs')
 const run = promisify(execFile)
 

@@ -8,6 +8,8 @@ import { promisify } from 'node:util'
 import { openTestServer } from '../support/rest.ts'
 import { testCluster } from '../support/test-cluster.ts'
 
+// Covers: docs/client.md, src/client, src/index.ts
+
 const root = resolve(import.meta.dirname, '../..')
 const run = promisify(execFile)
 

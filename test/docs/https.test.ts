@@ -15,6 +15,8 @@ import { openTestServer } from '../support/rest.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { testCluster } from '../support/test-cluster.ts'
 
+// Covers: docs/https.md, proxy/http
+
 const nginx = findNginx() ?? ''
 const skip = nginx === '' && 'nginx is not installed'
 /** As the page says, older versions do not know the settings for trailers. */

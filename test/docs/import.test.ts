@@ -11,6 +11,8 @@ import { openTestServer } from '../support/rest.ts'
 import { runScript } from '../support/script.ts'
 import { testCluster } from '../support/test-cluster.ts'
 
+// Covers: docs/import.md, cli/state, src/pin-files
+
 const root = resolve(import.meta.dirname, '../..')
 
 test('the page of imports works as it stands', async () => {

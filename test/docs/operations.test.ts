@@ -14,6 +14,8 @@ import { blocksOf, type PageBlock, unprintedLines } from '../support/page-blocks
 import { freeBase } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
+// Covers: docs, cli/commands
+
 /** A page goes on with the machines that the page before it has left. */
 const pages = ['operations.md', 'failures.md', 'backup.md', 'places.md']
 /** The machines are named `peer-0` and so on, in this order. */

@@ -12,6 +12,8 @@ import { blocksOf, type PageBlock, unprintedLines } from '../support/page-blocks
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: docs, cli/commands, src/status, cluster/health
+
 /** Within a state, the blocks run in this order. The first page shows a cluster without a backup. */
 const pages = ['monitoring', 'production', 'applications', 'operations', 'places', 'garbage-collection', 'backup', 'capacity', 'failures']
 const blocks = pages.flatMap(page => blocksOf(`${page}.md`))

@@ -15,6 +15,8 @@ import { testCid } from '../support/cids.ts'
 import { freePorts } from '../support/ports.ts'
 import { openPublicGateway, self } from '../support/public-gateway.ts'
 
+// Covers: docs/serving.md, docs/production, proxy/gateway
+
 const page = readFileSync(join(import.meta.dirname, '../../docs/serving.md'), 'utf8')
 const blocksOf = (language: string) => [...page.matchAll(new RegExp(`\`\`\`${language}\n([^\`]*)`, 'g'))].map(([, block = '']) => block)
 const program = findCaddy() ?? ''

@@ -12,6 +12,8 @@ import { TestHost } from '../support/host.ts'
 import { kuboProgram, TestKubo } from '../support/kubo.ts'
 import { freeBase } from '../support/ports.ts'
 
+// Covers: docs/sites.md, cli/commands/names
+
 const caddyProgram = findCaddy() ?? ''
 const emptyFolder = 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn'
 

@@ -16,6 +16,8 @@ import { MemoryContent } from '../support/memory-content.ts'
 import { freePorts } from '../support/ports.ts'
 import { partsOf, testCluster } from '../support/test-cluster.ts'
 
+// Covers: proxy/http, proxy/kubo/access, proxy/servers.ts, cli/daemon
+
 type Headers = Readonly<Record<string, string>>
 const browser = { 'user-agent': 'Mozilla/5.0', 'accept-language': 'en', 'accept-encoding': 'gzip, deflate' }
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })

@@ -8,6 +8,8 @@ import { runner } from '../support/command.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/commands/add, proxy/rest, cluster/admission
+
 let cluster: LocalCluster
 const content = randomBytes(1_000_000)
 before(async () => {

@@ -24,6 +24,8 @@ import { settled } from '../support/settled.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/admission, cluster/pipeline, cluster/content
+
 const mib = 1 << 20
 const timeoutMs = 120_000
 /** A hundredth of `StorageMax`. */

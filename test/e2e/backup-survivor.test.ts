@@ -10,6 +10,8 @@ import { start } from '../support/command.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
 
+// Covers: cli/backup, cli/commands/backup, cluster/features/backup
+
 test('a survivor that cannot become ready is backed up with a token, and its files are restored in a new cluster', async t => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-survivor-'))
   t.after(() => rm(folder, { recursive: true, force: true }))

@@ -20,6 +20,8 @@ import { rclone, withoutRclone } from '../support/seaweed.ts'
 import { streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/backup, cli/commands/backup, cluster/features/backup, src/blocks
+
 const oneCopy = { replicationMin: 1, replicationMax: 1 }
 
 describe('a backup of two peers with one copy of each pin', () => {

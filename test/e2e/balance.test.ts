@@ -9,6 +9,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/balance, cli/commands/peers
+
 /** Kubo needs 4 KiB more for most blocks, for a folder. With smaller disks or blocks that would be a good part of the 5 points. */
 const diskBytes = 20_000_000
 const copies = 3

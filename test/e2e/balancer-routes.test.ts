@@ -13,6 +13,8 @@ import { DaemonProcess } from '../support/daemon-process.ts'
 import { freePorts } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
+// Covers: docs/production
+
 const skip = spawnSync('haproxy', ['-v']).status !== 0 && 'haproxy is not installed'
 
 const ofOneKubo = [

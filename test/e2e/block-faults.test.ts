@@ -15,6 +15,8 @@ import type { Cid } from '../../src/types.ts'
 import { blockOf, Dags } from '../support/dags.ts'
 import { TestKubo } from '../support/kubo.ts'
 
+// Covers: cluster/kubo, cluster/content, src/blocks, src/kubo
+
 const owned = new AsyncDisposableStack()
 const dags = new Dags()
 const blocked = blockOf(Buffer.from('on the denylist'))

@@ -14,6 +14,8 @@ import { kuboClient } from '../support/kubo-client.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/block-index
+
 const owned = new AsyncDisposableStack()
 let daemons: Daemons
 let kubos: readonly [holder: TestKubo, front: TestKubo]

@@ -10,6 +10,8 @@ import { blockOf } from '../support/dags.ts'
 import { TestKubo, useDefaultSettings } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 
+// Covers: cluster/tracker/scrub, cluster/kubo
+
 const blocks = Array.from({ length: 20 }, (_, number) => blockOf(Buffer.from(`block ${number}`)))
 const [first, second, third, fourth] = blocks as [Block, Block, Block, Block]
 

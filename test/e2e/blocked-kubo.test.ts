@@ -15,6 +15,8 @@ import { documentedPaths } from '../support/kubo-paths.ts'
 import { advised, untilEnded, untilProblem } from '../support/remedies.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker, cluster/kubo, cluster/space
+
 async function added(kubo: TestKubo, text: string, options = ''): Promise<Cid> {
   const form = new FormData()
   form.append('file', new Blob([text]))

@@ -10,6 +10,8 @@ import { LocalCluster } from '../support/local-cluster.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker/scrub
+
 let cluster: LocalCluster
 before(async () => {
   cluster = await LocalCluster.start({ peers: 2 })

@@ -8,6 +8,8 @@ import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/repair, cluster/kubo, cluster/health
+
 // Evidence for: Copies that keep failing
 test('copies leave a Kubo whose folder of blocks is gone, and it stays in health and gets no new pins until it can write', async () => {
   await using world = await KuboWorld.open({ peers: 3 })

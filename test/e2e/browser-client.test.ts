@@ -8,6 +8,8 @@ import { findChromium, TestPage } from '../support/chromium.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: src/client, src/browser.ts, cli/bundle-client.js
+
 const chromium = findChromium()
 const skip = chromium === undefined ? 'no Chromium is installed' : false
 // A suite that is skipped counts as none.

@@ -5,6 +5,8 @@ import { test } from 'node:test'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/capacity, cluster/space, cluster/placement
+
 const limits = ['14MB', '18MB', '30MB']
 /** One block each. With about a hundred files, their random holders change the result by about 3 %. */
 const fileBytes = 250_000

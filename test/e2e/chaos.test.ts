@@ -13,6 +13,8 @@ import { whyNoChaos } from '../chaos/requirements.ts'
 import { withoutEtcd } from '../support/etcd.ts'
 import { isLongRun } from '../support/long-run.ts'
 
+// Covers: cluster/raft, cluster/consensus, cluster/net
+
 const program = resolve(import.meta.dirname, '../chaos/main.ts')
 const run = promisify(execFile)
 

@@ -7,6 +7,8 @@ import { MachineKubo } from '../support/machine-kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/ipns, cluster/features/followers
+
 interface Node {
   machine: Machine
   kubo: MachineKubo

@@ -10,6 +10,8 @@ import { FakeKubo } from '../support/fake-kubo.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/config, cli/daemon, cli/config, cli/commands/config.ts, cluster/wiring, src/policy.ts
+
 const refusals = [401, 403, 401]
 
 for (const engine of ['Raft', 'etcd']) {

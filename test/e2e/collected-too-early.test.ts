@@ -8,6 +8,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/space, cluster/features/auto-gc
+
 /** Adds a file without a pin to the Kubo of the first member: nobody else has it. */
 async function addLoose(world: KuboWorld, bytes: Buffer<ArrayBuffer>, { onlyHash = false } = {}): Promise<Cid> {
   const form = new FormData()

@@ -13,6 +13,8 @@ import { blocksOf } from '../support/page-blocks.ts'
 import { until } from '../support/until.ts'
 import { content, pinned } from './ipfs-cluster-ctl-calls.ts'
 
+// Covers: cli/config, cli/state, cli/folder, docs/coming-from-ipfs-cluster.md
+
 const root = resolve(import.meta.dirname, '../..')
 const skip = withoutIpfsCluster
 

@@ -8,6 +8,8 @@ import { settled } from '../support/settled.ts'
 import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/repair, cluster/copies, cluster/reports
+
 const kubos = ['kubo-0', 'kubo-1', 'kubo-2', 'kubo-3']
 /** Long enough for a restart on a busy machine. */
 const delayMs = 20_000

@@ -8,6 +8,8 @@ import { Dags } from '../support/dags.ts'
 import { TestKubo, useDefaultSettings } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 
+// Covers: cluster/tracker/scrub, cluster/kubo
+
 for (const [settings, configure] of [
   ['default', useDefaultSettings],
   ['recommended', undefined]

@@ -12,6 +12,8 @@ import { LocalCluster } from '../support/local-cluster.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/customers, cli/commands/token.ts, proxy/kubo/access, docs/customers.md
+
 describe('customers of a running cluster', () => {
   let cluster: LocalCluster
   before(async () => {

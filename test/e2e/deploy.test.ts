@@ -21,6 +21,8 @@ import { killOnExit } from '../support/kill-on-exit.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/names, cli/commands/names, src/sites
+
 let cluster: LocalCluster
 let client: FlotillaClient
 before(async () => {

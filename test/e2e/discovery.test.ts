@@ -10,6 +10,8 @@ import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { advised, advisedVariables, untilEnded, untilProblem } from '../support/remedies.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/discovery, cluster/net
+
 const secret = { CLUSTER_SECRET: 'ab'.repeat(32) }
 const skip = whyNoMachines() ?? false
 const timeout = 300_000

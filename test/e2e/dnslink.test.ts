@@ -10,6 +10,8 @@ import { MachineKubo } from '../support/machine-kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/follow, cluster/features/followers
+
 const nameServer = resolve(import.meta.dirname, '../support/name-server.ts')
 
 // Evidence for: Following

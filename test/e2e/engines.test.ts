@@ -18,6 +18,8 @@ import { settled } from '../support/settled.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/consensus, cluster/state, cluster/wiring, src/api
+
 let servers: EtcdServers | undefined
 let clusters = 0
 before(async () => {

@@ -12,6 +12,8 @@ import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/feed, proxy/rest, cluster/events
+
 /** Pins, renames and unpins all the time, through peers that run. */
 class Storm implements AsyncDisposable {
   /** Number of the peer that is down. */

@@ -11,6 +11,8 @@ import { timed } from '../support/long-run.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker, cluster/copies, cluster/repair
+
 const count = 10
 const slowMs = 120_000
 

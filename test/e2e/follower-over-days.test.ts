@@ -17,6 +17,8 @@ import { TestKubo } from '../support/kubo.ts'
 import { TestPublisher } from '../support/publisher.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/follow
+
 const dayMs = 86_400_000
 
 // Evidence for: Following

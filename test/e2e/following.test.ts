@@ -11,6 +11,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { TestPublisher } from '../support/publisher.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/follow, cluster/features/followers, cli/commands/follower-copies.ts
+
 let world: KuboWorld
 let cids: readonly Cid[]
 let link: string

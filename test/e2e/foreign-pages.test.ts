@@ -12,6 +12,8 @@ import { examplePin } from '../support/pins.ts'
 import { freePorts } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
+// Covers: proxy/http, proxy/rest
+
 const chromium = findChromium()
 const skip = chromium === undefined ? 'no Chromium is installed' : false
 if (skip) {

@@ -9,6 +9,8 @@ import { beginUpload } from '../support/open-upload.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/pipeline, cluster/space
+
 const mib = 1 << 20
 
 test('fragments take at most half of the room, and give way to a pin, while shared and unpinned blocks stay', async t => {

@@ -11,6 +11,8 @@ import { smallDisk } from '../support/small-disk.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/space, cluster/features/auto-gc, cli/commands/ipfs.ts
+
 const mib = 1 << 20
 
 function formOf(bytes: number): FormData {

@@ -30,6 +30,8 @@ import { settled } from '../support/settled.ts'
 import { partsOf, startCluster, type TestCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: proxy/gateway, cluster/features/gateway
+
 interface Told {
   readonly status: string
   readonly headers: readonly string[]

@@ -11,6 +11,8 @@ import { blockOf } from '../support/dags.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/space, cluster/features/auto-gc, proxy/kubo/leases
+
 const mib = 1 << 20
 
 const world = await KuboWorld.open({

@@ -17,6 +17,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { isLongRun } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker/scrub
+
 const seed = 1
 const limitMs = 180_000
 const files = Array.from({ length: 12 }, (_, number) => createHash('shake256', { outputLength: 10_000 }).update(`${number}`).digest())

@@ -10,6 +10,8 @@ import { MachineKubo } from '../support/machine-kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/follow, cluster/features/followers
+
 const hasFilter = spawnSync('nft', ['--version']).status === 0
 const skip = whyNoMachines() ?? (hasFilter ? false : 'nft is missing: it makes the router')
 

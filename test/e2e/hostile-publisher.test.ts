@@ -11,6 +11,8 @@ import type { TestKubo } from '../support/kubo.ts'
 import { TestPublisher } from '../support/publisher.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/follow
+
 const none = '' as Cid
 
 // Evidence for: Following

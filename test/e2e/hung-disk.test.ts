@@ -7,6 +7,8 @@ import { untilHealthy } from '../support/sicknesses.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/kubo, cluster/health
+
 // Evidence for: A hung disk
 test('a Kubo whose disk hangs is named, its peer is not ready, and waiting pins go to other members', async t => {
   const disk = await smallDisk(t, { mebibytes: 2_000, canFreeze: true })

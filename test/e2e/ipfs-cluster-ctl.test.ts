@@ -19,6 +19,8 @@ import { packages, playClients } from './ipfs-cluster-ctl-clients.ts'
 import { differences } from './ipfs-cluster-ctl-differences.ts'
 import { playRequests } from './ipfs-cluster-ctl-requests.ts'
 
+// Covers: proxy/rest, proxy/options, proxy/pinning, src/api
+
 const skip = withoutIpfsCluster
 
 test('clients of ipfs-cluster get the same answers', { skip, timeout: 900_000 }, async t => {

@@ -21,6 +21,8 @@ import { examplePin } from '../support/pins.ts'
 import { fitConfigTo, isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { streamOf } from '../support/stream.ts'
 
+// Covers: cli/config, cli/state, src/pin-files
+
 const program = join(ipfsClusterFolder, 'ipfs-cluster-service')
 const skip = withoutIpfsCluster
 

@@ -18,6 +18,8 @@ import { untilEnded } from '../support/remedies.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/ipns, cluster/features/names
+
 interface Peer extends Daemon {
   readonly kubo: TestKubo
   readonly proxy: string

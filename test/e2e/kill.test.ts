@@ -8,6 +8,8 @@ import { isRunning, LocalCluster } from '../support/local-cluster.ts'
 import { checkDuration } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/consensus, cluster/state
+
 describe('processes that are killed', () => {
   let cluster: LocalCluster
   before(async () => {

@@ -28,6 +28,8 @@ import { swarmOf } from '../support/kubo-model/swarm.ts'
 import { streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/kubo, src/kubo
+
 interface Answer {
   readonly status: number
   readonly lines: readonly Record<string, unknown>[]

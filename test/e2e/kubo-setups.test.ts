@@ -18,6 +18,8 @@ import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: src/kubo, cli/install, docs/production, docker-compose.yml
+
 const options = { skip: whyNoMachines() ?? false, timeout: 300_000 }
 type Shell = (command: string) => Promise<string>
 type Three<T> = [T, T, T]

@@ -8,6 +8,8 @@ import { prepareKubo } from '../../cli/up/local-kubo.ts'
 import { syncChoiceKey, syncScript } from '../../src/kubo/datastore.ts'
 import { kuboProgram, TestKubo } from '../support/kubo.ts'
 
+// Covers: src/kubo, cli/up, docs/production
+
 // Evidence for: Power cut of all
 for (const way of ['the script', 'flotilla up'])
   test(`${way} makes an older repository sync, changes nothing else, and keeps to an opt-out`, async () => {

@@ -16,6 +16,8 @@ import { settled } from '../support/settled.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker
+
 const mib = 1 << 20
 /** Gives a Kubo a reserve of 40 MiB. */
 const configure = (config: KuboConfig) => (config.Datastore = { ...config.Datastore, StorageMax: '4000MiB' })

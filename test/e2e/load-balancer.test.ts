@@ -16,6 +16,8 @@ import { MachineKubo } from '../support/machine-kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
 
+// Covers: docs/production, proxy/kubo/failover, cluster/health
+
 const missing = ['haproxy', 'nft'].find(program => spawnSync(program, ['-v']).status !== 0)
 const skip = whyNoMachines() ?? (missing && `${missing} is not installed`)
 

@@ -13,6 +13,8 @@ import { StoredPeers } from '../support/stored-peers.ts'
 import { answering } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/local-content
+
 test('MFS, an earlier pin and a key are in one note, whose commands end it', { timeout: 400_000 }, async () => {
   await using kubo = await TestKubo.start()
   const programs = `ipfs() { '${await kuboProgram()}' "$@"; }; flotilla() { '${process.execPath}' '${bin}' "$@"; }`

@@ -26,6 +26,8 @@ import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/backup, cli/commands/backup, cluster/features/backup
+
 const login = 'boss:hunter2'
 const slowMs = 90_000
 

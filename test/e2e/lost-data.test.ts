@@ -6,6 +6,8 @@ import { test } from 'node:test'
 import { DaemonWorld } from '../support/daemon-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cli/folder
+
 // Evidence for: A lost volume
 test('a former member founds no cluster, whether or not the others answer, until its record is deleted', async () => {
   await using world = await DaemonWorld.open({ variables: { CLUSTER_MDNSINTERVAL: '0s' } })

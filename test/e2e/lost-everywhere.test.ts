@@ -9,6 +9,8 @@ import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/copies, cluster/health
+
 /** Adds a folder with some files to the Kubo of a member. */
 async function folderAt(world: KuboWorld, number: number): Promise<Cid> {
   const form = new FormData()

@@ -7,6 +7,8 @@ import { TestDaemon } from '../support/daemon.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker
+
 let kubo: TestKubo
 let daemon: TestDaemon
 

@@ -16,6 +16,8 @@ import { findProgram, Prometheus } from '../support/prometheus.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: proxy/metrics, cluster/health, cluster/reports, docs/production
+
 const program = findProgram('prometheus')
 const mebibyte = 2 ** 20
 const timeoutMs = 60_000

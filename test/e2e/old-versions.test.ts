@@ -7,6 +7,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker/versions
+
 // Evidence for: Collect garbage
 test('an old version outlasts a crash, a collection and pin/rm, and keeps its peer in the cluster, until a takedown', async () => {
   await using world = await KuboWorld.open({ peers: 2 })

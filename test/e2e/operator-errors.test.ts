@@ -15,6 +15,8 @@ import { LocalCluster } from '../support/local-cluster.ts'
 import { freeBase } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/daemon, cli/config, cli/folder
+
 /** A disk of its own for the test needs the right to mount one. */
 const cannotMount = process.getuid?.() === 0 ? false : 'mounting a small disk needs root'
 

@@ -10,6 +10,8 @@ import { freePorts } from '../support/ports.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: proxy/gateway, cluster/features/block-index, cluster/features/gateway
+
 const caddyProgram = findCaddy() ?? ''
 const large = randomBytes(5 << 20)
 const hashOf = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')

@@ -13,6 +13,8 @@ import { type KuboConfig, TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker/overdue, cluster/content
+
 const owned = new AsyncDisposableStack()
 const dags = new Dags()
 const everywhere = { replicationMin: -1, replicationMax: -1 }

@@ -9,6 +9,8 @@ import { MachineKubo } from '../support/machine-kubo.ts'
 import { type Machine, Machines, whyNoMachines } from '../support/machines.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/net, cluster/content
+
 const hasFilter = spawnSync('nft', ['--version']).status === 0
 const skip = whyNoMachines() ?? (hasFilter ? false : 'nft is missing: it cuts machines off from each other')
 

@@ -10,6 +10,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { place } from '../support/placed.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cli/commands/peers
+
 const [kept, lacking, unpinned] = [inline('kept'), inline('removed in Kubo'), inline('unpinned while it is away')]
 let world: KuboWorld
 /** Only peer 1 has them. */

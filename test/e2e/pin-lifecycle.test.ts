@@ -7,6 +7,8 @@ import { LocalCluster } from '../support/local-cluster.ts'
 import { givenSeed, runsFactor, testSeed } from '../support/long-run.ts'
 import { PinLifecycle } from '../support/pin-lifecycle.ts'
 
+// Covers: cluster/pins, proxy/pinning, cluster/features/trash, src/pin-requests.ts
+
 const firstSeed = testSeed()
 /** A run goes on until it has made each kind of call. */
 const steps = givenSeed === undefined ? 40 : 100

@@ -6,6 +6,8 @@ import { TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/kubo, cluster/space
+
 test('a copy into MFS that waits for its source has the lock, and a collection behind it is found without the mutex of the pins', async () => {
   await using kubo = await TestKubo.start()
   await using client = kuboClient(kubo.address, { timeoutMs: 60_000 })

@@ -17,6 +17,8 @@ import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/pipeline, proxy/kubo/pipeline, proxy/kubo/archives
+
 const mib = 1 << 20
 const owned = new AsyncDisposableStack()
 let world: KuboWorld

@@ -9,6 +9,8 @@ import { settled } from '../support/settled.ts'
 import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/placement, cluster/repair
+
 const twoCopies = { replicationMin: 2, replicationMax: 2 }
 
 describe('three daemons', () => {

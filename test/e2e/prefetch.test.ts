@@ -12,6 +12,8 @@ import { kuboClient } from '../support/kubo-client.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker/prefetch
+
 const owned = new AsyncDisposableStack()
 const dags = new Dags()
 const everywhere = { replicationMin: -1, replicationMax: -1 }

@@ -14,6 +14,8 @@ import { beginUpload } from '../support/open-upload.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/admission, cluster/content
+
 const owned = new AsyncDisposableStack()
 const timeoutMs = 60_000
 const bytes = Buffer.from('confidential')

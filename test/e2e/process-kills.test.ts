@@ -11,6 +11,8 @@ import { isRunning, LocalCluster } from '../support/local-cluster.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker, cluster/state
+
 let cluster: LocalCluster
 before(async () => {
   cluster = await LocalCluster.start()

@@ -13,6 +13,8 @@ import { TestDaemon } from '../support/daemon.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { until } from '../support/until.ts'
 
+// Covers: docs/programs.md, src/client
+
 const root = resolve(import.meta.dirname, '../..')
 const cid = parseCid('QmZULkCELmmk5XNfCgTnCyFgAVxBRBXyDHGGMVoLFLiXEN')
 const python = await pythonWith('requests', '2.32.5')

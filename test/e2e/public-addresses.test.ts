@@ -10,6 +10,8 @@ import { Machines, whyNoMachines } from '../support/machines.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/kubo, src/kubo
+
 const net = '203.0.113'
 
 // Evidence for: Kubos lose each other

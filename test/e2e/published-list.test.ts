@@ -8,6 +8,8 @@ import { testCid } from '../support/cids.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { kuboClient } from '../support/kubo-client.ts'
 
+// Covers: cluster/features/followers
+
 test('Kubo takes a list with its name, and refuses an older one', async () => {
   // Without routing, Kubo takes every name and finds none.
   await using daemon = await TestKubo.start({ configure: config => void (config.Routing = { Type: 'dhtserver' }) })

@@ -7,6 +7,8 @@ import { runner } from '../support/command.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/followers, cli/commands/publish.ts
+
 let world: KuboWorld
 before(async () => {
   world = await KuboWorld.open({

@@ -13,6 +13,8 @@ import { kuboProgram } from '../support/kubo.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: proxy/kubo/commands, cluster/pipeline
+
 const run = promisify(execFile)
 const smallTree = join(import.meta.dirname, '../../node_modules/pino')
 const trees = process.env.TREES?.split(',').map(tree => resolve(tree)) ?? [smallTree]

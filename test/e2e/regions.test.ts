@@ -8,6 +8,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/placement, cluster/repair
+
 const remote = 2
 const fileBytes = 50_000
 

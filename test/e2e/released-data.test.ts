@@ -23,6 +23,8 @@ import { settled } from '../support/settled.ts'
 import { collect, streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/state, cluster/consensus, cluster/stopped-peer.ts
+
 const reason = (await isKnown(releases['0.2.0'])) ? false : 'the commit of 0.2.0 is not in this clone'
 const [shared, expiring, crowded] = ['shared', 'expiring', 'crowded'].map(name => inline(name)) as [Cid, Cid, Cid]
 const farAway = Date.UTC(2130, 0, 1)

@@ -15,6 +15,8 @@ import { isLongRun } from '../support/long-run.ts'
 import { isKnown, released, releasedProgram, releases } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 
+// Covers: cluster/state, cli/backup
+
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
 const content = randomBytes(600_000)
 

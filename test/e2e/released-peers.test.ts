@@ -8,6 +8,8 @@ import { FakeKubo } from '../support/fake-kubo.ts'
 import { isKnown, releasedProgram, releases } from '../support/releases.ts'
 import { collect, streamOf } from '../support/stream.ts'
 
+// Covers: src/client
+
 const skip = !(await isKnown(releases['0.2.0'])) && 'this clone lacks the commit of 0.2.0'
 
 test('a peer of 0.2.0 removes nothing for a call about one owner, and keeps no token without the limit that was asked for', {

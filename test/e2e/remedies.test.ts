@@ -17,6 +17,8 @@ import { advised, advisedVariables, untilEnded, untilProblem } from '../support/
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/health, cluster/features/advice, cluster/features/balance
+
 const timeout = 300_000
 
 async function flotilla(world: KuboWorld, words: readonly string[]): Promise<string> {

@@ -11,6 +11,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cluster/copies
+
 const factors = { CLUSTER_REPLICATIONFACTORMIN: '2', CLUSTER_REPLICATIONFACTORMAX: '2' }
 
 /** Returns once the new peer says that it is ready, as Kubernetes asks. */

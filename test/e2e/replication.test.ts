@@ -9,6 +9,8 @@ import { builtIn } from '../../cli/up/nodes/choice.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/up, proxy/kubo, cluster/tracker
+
 const program = await findKubo()
 const skip = program === undefined && 'there is no Kubo'
 

@@ -25,6 +25,8 @@ import { TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/state, cluster/content
+
 function formOf(...files: readonly (string | Uint8Array)[]): FormData {
   const form = new FormData()
   for (const [at, file] of files.entries()) form.append('file', new Blob([Buffer.from(file)]), `${at}`)

@@ -15,6 +15,8 @@ import { Nginx } from '../support/nginx.ts'
 import { freePorts } from '../support/ports.ts'
 import { until } from '../support/until.ts'
 
+// Covers: proxy/http, docs/production, docs/https.md
+
 /** The port of the reverse proxy and that of the peer, for ports 9094, 9095 and 9098. */
 type Routes = readonly (readonly [outer: number, inner: number])[]
 

@@ -5,6 +5,8 @@ import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/consensus, cluster/raft
+
 const waitMs = 60_000
 let world: DaemonWorld
 

@@ -16,6 +16,8 @@ import { TestDaemon } from '../support/daemon.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { givenSeed } from '../support/long-run.ts'
 
+// Covers: proxy/rest, src/api
+
 const version = '4.32.5'
 const seed = givenSeed ?? 7
 const fuzzingSeconds = Number(process.env.FUZZING_SECONDS ?? 0)

@@ -11,6 +11,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/commands/health, cli/commands/pin, src/status, cli/output.ts
+
 function configure(config: KuboConfig) {
   useDefaultSettings(config)
   setSetting(config, 'Datastore.StorageMax', '10GB')

@@ -5,6 +5,8 @@ import { inline } from '../support/cids.ts'
 import { DaemonWorld } from '../support/daemon-world.ts'
 import { settled } from '../support/settled.ts'
 
+// Covers: cluster/reports
+
 test('after the barrier, every member has the pin and knows of all its copies', async () => {
   await using world = await DaemonWorld.open({ variables: { NODE_OPTIONS: `--import=${import.meta.resolve('../support/lag.js')}` } })
   const counts = async (number: number) => {

@@ -15,6 +15,8 @@ import { sicknesses, untilHealthy } from '../support/sicknesses.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/kubo, cluster/health
+
 /** Far less than `repin_delay` and the timeout of a pin. */
 const hangMs = 60_000
 

@@ -16,6 +16,8 @@ import { type Sickness, sicknesses, untilHealthy } from '../support/sicknesses.t
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/repair, cluster/copies, cluster/reports
+
 type Row = readonly [keyof typeof sicknesses, 'the leader' | 'another member']
 
 const allRows = (Object.keys(sicknesses) as Row[0][]).flatMap((name): Row[] => [

@@ -12,6 +12,8 @@ import { blockFile, damageBlock } from '../support/block-files.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker/scrub, cluster/content
+
 type Folder = Readonly<Record<'root' | 'file' | 'leaf', Cid>>
 let world: KuboWorld
 

@@ -11,6 +11,8 @@ import { TestKubo } from '../support/kubo.ts'
 import { addFolder, type Files } from '../support/kubo-folders.ts'
 import { openPublicGateway } from '../support/public-gateway.ts'
 
+// Covers: proxy/gateway, src/sites
+
 type Headers = Readonly<Record<string, string>>
 const browser = { accept: 'text/html,*/*', 'sec-fetch-mode': 'navigate' }
 const onPath = { host: '127.0.0.1' }

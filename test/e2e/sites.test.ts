@@ -16,6 +16,8 @@ import { LocalCluster } from '../support/local-cluster.ts'
 import { isLongRun } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/names, proxy/gateway
+
 const program = findChromium()
 const domain = 'books.example'
 const [steps, killStep] = isLongRun ? [20, 9] : [6, 3]

@@ -6,6 +6,8 @@ import { place } from '../support/placed.ts'
 import { smallDisk } from '../support/small-disk.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/space, cluster/admission, cluster/tracker
+
 const mebibyte = 2 ** 20
 
 test('what does not fit on a small disk is held by others, and the Kubo on it goes on', async context => {

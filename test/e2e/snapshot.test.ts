@@ -7,6 +7,8 @@ import { DaemonWorld } from '../support/daemon-world.ts'
 import { isLongRun } from '../support/long-run.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/consensus, cluster/state
+
 const logEntries = isLongRun ? 500 : 40
 const pinsPerTest = isLongRun ? 10_000 : 120
 /** With it, the pins of one test fill several chunks. */

@@ -10,6 +10,8 @@ import { TestKubo } from '../support/kubo.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker, cluster/copies, src/status
+
 describe('status', () => {
   const stack = new AsyncDisposableStack()
   let kubo: TestKubo

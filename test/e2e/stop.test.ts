@@ -10,6 +10,9 @@ import { checkDuration, isLongRun } from '../support/long-run.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/daemon, cluster/wiring, cluster/peer.ts, src/runtime
+// Own process: the subject is how the process of a daemon ends.
+
 describe('processes that get SIGTERM', () => {
   let world: DaemonWorld
   before(async () => {

@@ -20,6 +20,8 @@ import { smallDisk } from '../support/small-disk.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/space, cluster/kubo
+
 const run = promisify(execFile)
 const self = peerId(1)
 const limit = { timeout: 60_000 }

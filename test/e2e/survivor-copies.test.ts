@@ -5,6 +5,8 @@ import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/copies, cli/commands/recover.ts
+
 test('a survivor counts the copies that its Kubo has, names those that it has lost, and pins nothing until it has contact', async () => {
   await using world = await KuboWorld.open({ peers: 3 })
   const cids = await world.content(3)

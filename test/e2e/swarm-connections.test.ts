@@ -11,6 +11,8 @@ import { timed } from '../support/long-run.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/kubo
+
 /** Content that no other Kubo has yet. */
 async function add(kubo: TestKubo): Promise<Cid> {
   const form = new FormData()

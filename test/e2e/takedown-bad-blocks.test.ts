@@ -8,6 +8,8 @@ import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/takedown
+
 /** On a busy machine a removal may preempt a pin, and then pauses for a minute. */
 const removalMs = 150_000
 let world: KuboWorld

@@ -22,6 +22,8 @@ import { untilEnded, untilProblem } from '../support/remedies.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/takedown, cli/commands/deny, src/deny-refusals.ts
+
 const chunkBytes = 262_144
 /** On a busy machine a removal may preempt a pin, and then pauses for a minute. */
 const removalMs = 150_000

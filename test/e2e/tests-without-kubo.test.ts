@@ -10,6 +10,8 @@ import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 
+// Covers: cli/up
+
 test('without Kubo, Go or a download, the smoke test passes on the built-in node, and says what it has skipped', async t => {
   const home = await mkdtemp(join(tmpdir(), 'flotilla-home-'))
   t.after(() => rm(home, { recursive: true, force: true }))

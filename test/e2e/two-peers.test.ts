@@ -5,3 +5,5 @@ import './two-peers/quotas.ts'
 import './two-peers/tokens.ts'
 import './two-peers/trash-commands.ts'
 import './two-peers/undecodable.ts'
+
+// Covers: cluster/features/customers, cluster/features/trash, cluster/features/search, proxy/pinning, cli/commands/trash

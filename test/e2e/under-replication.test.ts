@@ -9,6 +9,8 @@ import { settled } from '../support/settled.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/copies
+
 /** The holders of each pin. Each pair has another number of pins, so that no count is right by chance. */
 const pairs = [
   [0, 1],

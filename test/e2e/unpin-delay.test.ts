@@ -16,6 +16,8 @@ import { settled } from '../support/settled.ts'
 import { streamOf } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/features/trash, cli/commands/trash
+
 const count = givenPins ?? 20
 const waitMs = 60_000 + 30 * count
 const largeBytes = 3_000_000

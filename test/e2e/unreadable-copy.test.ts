@@ -13,6 +13,8 @@ import { untilEnded } from '../support/remedies.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/tracker, cluster/repair
+
 // Evidence for: Copies that are lost with a peer
 test('a copy that Kubo cannot read does not replace a good one, health names it, and its advice repairs it', async () => {
   await using world = await KuboWorld.open({ peers: 2 })

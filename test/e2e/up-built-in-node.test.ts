@@ -11,6 +11,8 @@ import { killOnExit } from '../support/kill-on-exit.ts'
 import { TestKubo } from '../support/kubo.ts'
 import { freePorts } from '../support/ports.ts'
 
+// Covers: cli/up
+
 const program = resolve(import.meta.dirname, '../../cli/up/built-in-node/main.ts')
 const missing = 'bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy'
 type Files = Readonly<Record<string, Buffer | null>>

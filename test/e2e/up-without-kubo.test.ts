@@ -14,6 +14,8 @@ import { start } from '../support/command.ts'
 import { LocalCluster } from '../support/local-cluster.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cli/up
+
 describe('flotilla up without Kubo', () => {
   let dir = ''
   let kubo = ''

@@ -18,6 +18,8 @@ import { isKnown, released, releasedProgram } from '../support/releases.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cluster/net, cluster/state, cluster/reports
+
 const reason = (await isKnown(released)) ? false : `the released commit ${released} is not in this clone`
 
 for (const engine of ['raft', 'etcd'] as const) {

@@ -8,6 +8,8 @@ import { DaemonWorld } from '../support/daemon-world.ts'
 import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 
+// Covers: cluster/peers, cluster/raft
+
 const variables = { CLUSTER_FLOTILLA_REPINDELAY: '2s' }
 const kubosOf = (count: number) => Array.from({ length: count }, (_, number) => `kubo-${number}`)
 

@@ -3,6 +3,8 @@ import { test } from 'node:test'
 import { testSeed } from '../support/long-run.ts'
 import { stress } from './stress.ts'
 
+// Covers: cluster/space, cluster/features/auto-gc, proxy/kubo/leases
+
 test('members that collect all the time free garbage, and take nothing that a program can count on', { timeout: 600_000 }, async () => {
   const findings = await stress({ seed: testSeed(), minutes: 0.6, collects: true, print: console.log })
 

@@ -7,9 +7,11 @@ const [endMarker] = process.argv.slice(2)
 const ownStdin = Object.getOwnPropertyDescriptor(process, 'stdin')
 /** The exit code of Node.js for a program that waits for a promise which nothing can settle. */
 const unsettledCode = 13
+const stopSignals = ['SIGTERM', 'SIGINT', 'SIGHUP']
 let main
 
 process.on('message', async ({ words, env, stdin, cwd }) => {
+  for (const name of stopSignals) process.removeAllListeners(name)
   process.chdir(cwd)
   for (const name of Object.keys(process.env)) delete process.env[name]
   Object.assign(process.env, env)
@@ -30,6 +32,11 @@ function report({ code, isRead = false }) {
   process.exitCode = undefined
   // Each command listens for the end of its reader.
   process.stdout.removeAllListeners('error')
+  for (const name of stopSignals) {
+    process.removeAllListeners(name)
+    // A signal that comes too late for its command must not end a process that the test takes for idle.
+    process.on(name, () => {})
+  }
   if (!process.connected) return
   process.channel.ref()
   process.stdout.write(endMarker)

@@ -1,16 +1,21 @@
-/** Child processes that run one command after another, because starting a process takes ten times as long as most commands. */
+/**
+ * Child processes that run one command after another. Starting a process takes ten times as long as most commands, and several times as
+ * long as the start of a peer.
+ */
 import { type ChildProcess, fork } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Readable } from 'node:stream'
 import { killOnExit } from './kill-on-exit.ts'
+import { sendSignal } from './send-signal.ts'
+import { testProcess } from './test-process.ts'
 
 interface Call {
   readonly words: readonly string[]
-  readonly env: Readonly<Record<string, string>>
+  readonly env: Readonly<Record<string, string | undefined>>
   /** Without it, stdin is a pipe that stays open. */
   readonly stdin?: string
-  readonly cwd?: string
+  readonly cwd?: string | undefined
 }
 
 export interface Outcome {
@@ -24,49 +29,85 @@ export interface HostedOutcome extends Outcome {
   readonly isRead: boolean
 }
 
-/** Follows the output of each command, on both streams. */
-const endMarker = randomUUID()
-const idleMax = 4
-const idle: CommandProcess[] = []
+interface Ending {
+  /** `null` after a signal. */
+  readonly code: number | null
+  readonly isRead: boolean
+}
+
+type Reader = (text: string) => void
+
+/** Variables that Node.js or its libraries read only once. */
+export const readAtStart = /^(NODE_|SSL_|UV_|LC_|LANG$|TZ$)/
+/** Follows the output of each command, on both streams. Its first character occurs in it only once. */
+const endMarker = `\x1e${randomUUID()}`
+/** Of each kind. */
+const idleMax = 5
+const idle = new Set<CommandProcess>()
 // They would end with this process anyway, but only children that it has waited for count in its CPU time.
 process.on('beforeExit', () => {
-  for (const one of idle.splice(0)) one.end()
+  if (!testProcess.hasMoreFiles) for (const one of idle) one.end()
 })
 
 /** Runs a command in an idle process, or in a new one: calls that overlap do run at the same time. */
 export async function runInSharedProcess(call: Call): Promise<HostedOutcome> {
-  const one = idle.pop() ?? new CommandProcess()
-  const outcome = await one.run(call)
-  if (one.isRunning && idle.length < idleMax) idle.push(one)
-  else one.end()
-  return outcome
+  let [out, err] = ['', '']
+  const { code, isRead } = await CommandProcess.for(call).run(call, { out: text => (out += text), err: text => (err += text) })
+  return { code: code ?? -1, out, err, isRead }
 }
 
-class CommandProcess {
-  readonly #child: ChildProcess = killOnExit(
-    fork(new URL('command-loop.js', import.meta.url), [endMarker], { env: {}, execArgv: [], silent: true })
-  )
+export class CommandProcess {
+  /** Calls of one kind can share a process. */
+  readonly #kind: string
+  readonly #child: ChildProcess
+  #wasKilled = false
 
-  get isRunning(): boolean {
-    return this.#child.connected && this.#child.exitCode === null && this.#child.signalCode === null
+  private constructor(kind: string, env: Call['env']) {
+    this.#kind = kind
+    this.#child = killOnExit(fork(new URL('command-loop.js', import.meta.url), [endMarker], { env, execArgv: [], silent: true }))
+    this.#child.once('exit', () => idle.delete(this))
   }
 
-  async run(call: Call): Promise<HostedOutcome> {
+  /** An idle process that suits the call, or a new one. The first command of a process sets its V8 flags, and daemons have their own. */
+  static for({ words, env }: Call): CommandProcess {
+    const startVariables = Object.entries(env).filter(([name, value]) => readAtStart.test(name) && value !== undefined)
+    const kind = JSON.stringify([words[0] === 'daemon', startVariables])
+    const found = [...idle].find(one => one.#kind === kind) ?? new CommandProcess(kind, Object.fromEntries(startVariables))
+    idle.delete(found)
+    return found
+  }
+
+  get pid(): number {
+    return this.#child.pid ?? 0
+  }
+
+  /** Resolves when the command has ended, and all its output is read. From then on the process may run another command. */
+  async run(call: Call, readers: { readonly out: Reader; readonly err: Reader }): Promise<Ending> {
     const child = this.#child
-    const { promise, resolve } = Promise.withResolvers<Pick<HostedOutcome, 'code' | 'isRead'>>()
-    const onExit = (code: number | null) => resolve({ code: code ?? -1, isRead: false })
+    const { promise, resolve } = Promise.withResolvers<Ending>()
+    const onExit = (code: number | null) => resolve({ code, isRead: false })
     this.#setHandles('ref')
+    // Sending fails only if the process has ended, which `onExit` reports.
     child
       .once('message', resolve)
       .once('exit', onExit)
-      .send({ cwd: process.cwd(), ...call })
-    const [{ code, isRead }, out, err] = await Promise.all([promise, outputOf(child.stdout), outputOf(child.stderr)])
+      .send({ ...call, cwd: call.cwd ?? process.cwd() }, () => {})
+    const [ending] = await Promise.all([promise, forward(child.stdout, readers.out), forward(child.stderr, readers.err)])
     child.off('exit', onExit)
     this.#setHandles('unref')
-    return { code, out, err, isRead }
+    const isAlive = child.connected && child.exitCode === null && child.signalCode === null && !this.#wasKilled
+    if (isAlive && [...idle].filter(one => one.#kind === this.#kind).length < idleMax) idle.add(this)
+    else this.end()
+    return ending
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    if (signal === 'SIGKILL') this.#wasKilled = true
+    sendSignal(this.#child, signal)
   }
 
   end(): void {
+    idle.delete(this)
     this.#child.ref()
     if (this.#child.connected) this.#child.disconnect()
   }
@@ -78,16 +119,21 @@ class CommandProcess {
   }
 }
 
-/** What a stream delivers until the end of the command, or of the process. */
-function outputOf(stream: Readable | null): Promise<string> {
-  const { promise, resolve } = Promise.withResolvers<string>()
-  let text = ''
-  let tail = ''
-  const onEnd = () => resolve(text)
+/** Passes on what a stream delivers until the end of the command, or of the process. */
+function forward(stream: Readable | null, read: Reader): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>()
+  /** What may be the beginning of the marker. */
+  let held = ''
+  const onEnd = () => {
+    read(held)
+    resolve()
+  }
   const onData = (chunk: string) => {
-    text += chunk
-    tail = `${tail}${chunk}`.slice(-endMarker.length)
-    if (tail === endMarker) resolve(text.slice(0, -endMarker.length))
+    const text = held + chunk
+    const tail = text.slice(Math.max(text.lastIndexOf(endMarker.charAt(0)), 0))
+    held = endMarker.startsWith(tail) ? tail : ''
+    read(text.slice(0, text.length - held.length))
+    if (held === endMarker) resolve()
   }
   stream?.setEncoding('utf8').on('data', onData).on('end', onEnd)
   return promise.finally(() => stream?.off('data', onData).off('end', onEnd))

@@ -2,7 +2,7 @@
 import { execFile, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { type Outcome, runInSharedProcess } from './command-process.ts'
+import { type Outcome, readAtStart, runInSharedProcess } from './command-process.ts'
 
 export const bin = fileURLToPath(new URL('../../cli/bin.js', import.meta.url))
 
@@ -10,8 +10,6 @@ export type { Outcome }
 
 /** Commands that handle signals, and run until they get one. */
 const lasting = ['daemon', 'follow', 'up']
-/** Variables that Node.js or its libraries read only once. */
-const readAtStart = /^(NODE_|SSL_|UV_|LC_|LANG$|TZ$)/
 
 /** Runs commands against the peer at `url`. */
 export function runner(url: string): (...words: string[]) => Promise<Outcome> {

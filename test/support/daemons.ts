@@ -90,10 +90,8 @@ export class Daemons implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const { process, client } of this.#running) {
-      await client[Symbol.asyncDispose]()
-      await process.kill()
-    }
+    for (const { client } of this.#running) await client[Symbol.asyncDispose]()
+    await Promise.all(this.#running.map(({ process }) => process.discard()))
     await rm(this.#folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Lints the files that have changed since this last passed, because Biome has no cache. It overlooks a promise that floats because another
- * file has changed, so a run of all tests lints all files.
+ * Lints the files that have changed since this last passed, because Biome has no cache. It does not look for floating promises, for which
+ * Biome would read the whole project. The runs for a branch and for the gate do.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, globSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ const changed = globSync(['*.json', '{bench,cli,cluster,docs,proxy,src,test}/**/
 )
 const needsAll = changed.length > filesMax || changed.includes('biome.json') || changed.includes('package-lock.json')
 if (changed.length > 0) {
-  const args = ['check', '--no-errors-on-unmatched', ...(needsAll ? ['.'] : changed)]
+  const args = ['check', '--no-errors-on-unmatched', '--skip=nursery/noFloatingPromises', ...(needsAll ? ['.'] : changed)]
   if (spawnSync('node_modules/.bin/biome', args, { stdio: 'inherit' }).status !== 0) process.exit(1)
 }
 mkdirSync(dirname(stamp), { recursive: true })

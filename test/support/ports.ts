@@ -1,6 +1,6 @@
 /**
  * Ports for programs that a test starts, kills and starts again. They come in blocks of ten. This process listens on a marker port for
- * each of its blocks until it ends, so no other test file takes a block while a program is down.
+ * each of its blocks until its test file ends, so no other test file takes a block while a program is down.
  */
 import { createServer, type Server } from 'node:net'
 
@@ -12,6 +12,7 @@ const firstMarker = firstPort + blockSize * blocks
 
 /** The factor keeps test files with neighbouring process ids from trying the same blocks first. */
 let nextBlock = (process.pid * 97) % blocks
+const markers: Server[] = []
 
 /** @returns the first port of as many blocks in a row as there are peers */
 export async function freeBase(peers: number): Promise<number> {
@@ -20,7 +21,10 @@ export async function freeBase(peers: number): Promise<number> {
     const base = firstPort + blockSize * nextBlock
     nextBlock += peers
     const claims = await Promise.all(Array.from({ length: peers }, (_, number) => claim(base + blockSize * number)))
-    if (claims.every(server => server !== undefined)) return base
+    if (claims.every(server => server !== undefined)) {
+      markers.push(...claims)
+      return base
+    }
     for (const server of claims) server?.close()
   }
   throw new Error(`there are no ${peers} free blocks of ports from ${firstPort} on`)
@@ -29,6 +33,10 @@ export async function freeBase(peers: number): Promise<number> {
 export async function freePorts(): Promise<[number, number, number]> {
   const base = await freeBase(1)
   return [base, base + 1, base + 2]
+}
+
+export function releasePorts(): void {
+  for (const marker of markers.splice(0)) marker.close()
 }
 
 /** @returns the server that marks the block as taken, or `undefined` if one of its ports is in use */

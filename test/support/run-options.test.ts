@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { root } from './checks.ts'
+import { root } from './check-process.ts'
 import { inShard, readRunOptions } from './run-options.ts'
 
 const read = (args: readonly string[], cwd = root) => readRunOptions(args, { root, cwd })
@@ -16,6 +16,12 @@ test('an unknown option, a broken pattern and an impossible shard are refused', 
   assert.throws(() => read(['--watch']), /Unknown option '--watch'/)
   assert.throws(() => read(['-t', '(']), /Invalid regular expression/)
   for (const shard of ['0/2', '3/2', '2']) assert.throws(() => read(['--shard', shard]), /a share such as 2\/4/)
+})
+
+test('options that contradict each other are refused', () => {
+  assert.throws(() => read(['--branch', 'test/cli']), /--branch chooses the files itself/)
+  assert.throws(() => read(['--since', 'HEAD']), /--since needs --branch/)
+  assert.throws(() => read(['--record', '-t', 'pin']), /--test-name-pattern changes the times/)
 })
 
 test('each file is in exactly one shard, together with its group', () => {

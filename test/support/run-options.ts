@@ -5,28 +5,40 @@ import { parseArgs } from 'node:util'
 
 export const usage = `npm test -- [OPTIONS] [FILE | FOLDER | GLOB]…
 
-Without arguments: types, lint, unit tests and a smoke test. With paths: only those test files.
+Without arguments: types, lint, the cheap tests and a smoke test. With paths: only those test files.
 
   -t, --test-name-pattern REGEX  only the tests whose names match
+  --branch                       what the changes of this branch can have broken, as "npm run test:branch"
+  --since COMMIT                 with --branch: the changes since this commit. Default: main
   --all                          every test, as "npm run test:all"
+  --list                         prints the test files, and runs nothing
+  --bail                         stops at the first failure
+  --record                       writes the times of the files that pass into test/times.tsv
   --part NAME                    with --all: static, deterministic or daemons
   --shard N/COUNT                only the Nth share of the test files
   --build                        first builds RocksDB and ipfs-cluster, whose tests are skipped without them
   --strict                       fails if a test is skipped for a reason that is not expected
   --logs FOLDER                  writes the output of each failed file into this folder
   --coverage                     reports which lines the tests have run
+  --own-processes                gives each file and each peer a new process
   --freeze, --lag                provoke races: see test/README.md
   -h, --help`
 
 const options = {
   'test-name-pattern': { type: 'string', short: 't' },
+  branch: { type: 'boolean', default: false },
+  since: { type: 'string' },
   all: { type: 'boolean', default: false },
+  list: { type: 'boolean', default: false },
+  bail: { type: 'boolean', default: false },
+  record: { type: 'boolean', default: false },
   part: { type: 'string' },
   shard: { type: 'string', default: '1/1' },
   build: { type: 'boolean', default: false },
   strict: { type: 'boolean', default: false },
   logs: { type: 'string' },
   coverage: { type: 'boolean', default: false },
+  'own-processes': { type: 'boolean', default: false },
   freeze: { type: 'boolean', default: false },
   lag: { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false }
@@ -47,6 +59,11 @@ export function readRunOptions(args: readonly string[], folders: { readonly root
   const namePattern = values['test-name-pattern']
   // It throws for an invalid pattern, which every test process would otherwise report.
   if (namePattern !== undefined) new RegExp(namePattern)
+  if (values.branch && (values.all || positionals.length > 0))
+    throw new Error('--branch chooses the files itself: leave out --all and any paths')
+  if (values.since !== undefined && !values.branch) throw new Error('--since needs --branch')
+  const distorting = (['test-name-pattern', 'coverage', 'own-processes', 'freeze', 'lag'] as const).find(name => values[name])
+  if (values.record && distorting) throw new Error(`--${distorting} changes the times of the files: leave it out, or --record`)
   return { ...values, namePattern, shard: shardOf(values.shard), patterns: positionals.map(path => globOf(path, folders)) }
 }
 

@@ -8,16 +8,21 @@ import { spec } from 'node:test/reporters'
 import { setImmediate as nextTask } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { resetWallClock } from './idle-time.ts'
-import { cpuSeconds, nextFileLine, testMsOf } from './test-process.ts'
+import { releasePorts } from './ports.ts'
+import { cpuSecondsOfTree, nextFileLine, testMsOf, testProcess } from './test-process.ts'
 
 const variables = { ...process.env }
+const files = process.argv.slice(2)
+testProcess.isShared = true
 
-for (const [index, file] of process.argv.slice(2).entries()) {
-  if (index > 0) console.log(nextFileLine(cpuSeconds().own + cpuSeconds().children))
+for (const [index, file] of files.entries()) {
+  if (index > 0) console.log(nextFileLine(cpuSecondsOfTree()))
+  testProcess.hasMoreFiles = index < files.length - 1
   await runFile(file)
   if (process.exitCode) break
   restoreVariables()
   resetWallClock()
+  releasePorts()
   // A file ends at `beforeExit`, which comes again only if the event loop has had new work.
   await nextTask()
 }

@@ -12,6 +12,8 @@ import { isLongRun } from '../../support/long-run.ts'
 import { settled } from '../../support/settled.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: cli/commands/secret.ts, cli/daemon/secret-file.ts, cluster/net, src/secret.ts
+
 const fileOf = (host: TestHost) => join(host.folder, 'service.json')
 const textOf = (host: TestHost) => readFile(fileOf(host), 'utf8')
 const secretOf = async (host: TestHost): Promise<string> => JSON.parse(await textOf(host)).cluster.secret

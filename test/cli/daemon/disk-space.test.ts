@@ -10,6 +10,9 @@ import { TestHosts } from '../../support/hosts.ts'
 import { settled } from '../../support/settled.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: cli/daemon, cluster/state/store, src/runtime
+// Own process: the tests limit the file size of a running daemon.
+
 /** Limits the files that a running process writes. Only the soft limit, which can be raised again. */
 function limitFiles(pid: number, bytes: number | 'unlimited'): void {
   execFileSync('prlimit', ['--pid', String(pid), `--fsize=${bytes}:`])

@@ -9,6 +9,8 @@ import type { TestHost } from '../../support/host.ts'
 import { TestHosts } from '../../support/hosts.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: cli/daemon, cli/config
+
 test('the shortest timeout that is accepted is one that the consensus can keep', () => {
   const { config } = parseConfig('{"consensus": {"raft": {"heartbeat_timeout": "100ms"}}}', { file: 'service.json', variables: {} })
   const { electionMs, heartbeatMs, tickMs } = new Timing(config).raft

@@ -6,6 +6,9 @@ import { TestDaemon } from '../../support/daemon.ts'
 import { FakeKubo } from '../../support/fake-kubo.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: cli/daemon
+// Own process: the subject is how the process of a daemon ends.
+
 /** Runs `code` in the process of the daemon at each SIGWINCH. */
 function withTrouble(code: string): readonly [string, ...string[]] {
   const module = `process.on('SIGWINCH', () => { ${code} })`

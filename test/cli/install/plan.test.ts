@@ -23,6 +23,8 @@ import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { TestKubo } from '../../support/kubo.ts'
 import { smallDisk } from '../../support/small-disk.ts'
 
+// Covers: cli/install
+
 const secret = new Secret(new Uint8Array(32).fill(7))
 const invitation = { clusterId: 'c1', addresses: [parseMultiaddr('/ip4/192.0.2.1/tcp/9096')], secret, token: null }
 

@@ -19,6 +19,8 @@ import { schemaPins, transientFields } from '../../support/schema-pins.ts'
 import { collect } from '../../support/stream.ts'
 import { startCluster } from '../../support/test-cluster.ts'
 
+// Covers: cli/state, src/pin-files, cluster/pins
+
 const opened = new AsyncDisposableStack()
 after(() => opened.disposeAsync())
 const scratch = await mkdtemp(join(tmpdir(), 'flotilla-round-trips-'))

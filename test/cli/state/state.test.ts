@@ -22,6 +22,8 @@ import { openTestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
+// Covers: cli/state, src/pin-files, cluster/stopped-peer.ts
+
 const goExport = resolve(import.meta.dirname, '../../support/go-export.ndjson')
 
 // Evidence for: RS30

@@ -6,6 +6,8 @@ import { test } from 'node:test'
 import { kuboVersion } from '../../../cli/up/kubo-binary.ts'
 import { broken, KuboPlace, kubo } from './kubo-sandbox.ts'
 
+// Covers: cli/up
+
 test('the program that is named is taken and no other, also by KUBO_BIN', async () => {
   await using place = await KuboPlace.make()
   const named = await place.script('mine/ipfs', kubo)

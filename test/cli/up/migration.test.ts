@@ -12,6 +12,8 @@ import { Store } from '../../../cli/up/built-in-node/store.ts'
 import type { PeerLayout } from '../../../cli/up/nodes/layout.ts'
 import { moveIntoKubos } from '../../../cli/up/nodes/migration.ts'
 
+// Covers: cli/up
+
 const bytes = Buffer.from('content')
 const cid = cidFor(bytes, { codec: rawCode, version: 1 })
 const confirmations = { 'block/put': { Key: String(cid) }, 'pin/add': { Pins: [String(cid)] } }

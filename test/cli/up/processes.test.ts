@@ -8,6 +8,8 @@ import { lockOwnerOf } from '../../../cli/folder/lock.ts'
 import { Child, type UnexpectedExit } from '../../../cli/up/processes.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: cli/up, cli/folder
+
 test('a child runs with a log and holds its folder, and lets go of it when it is stopped', async () => {
   await using folder = await temporaryFolder()
   const exits: UnexpectedExit[] = []

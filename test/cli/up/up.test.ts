@@ -5,6 +5,8 @@ import type { ProblemCode } from '../../../src/types.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
+// Covers: cli/up
+
 test('a peer is not ready before the first report of every member has arrived, because tokens would be refused', async () => {
   const overview = await (await testCluster({ peers: 3 })).overview()
   const [id, , late] = peerIds

@@ -7,6 +7,8 @@ import { withoutEtcd } from '../../support/etcd.ts'
 import { EtcdPeers } from '../../support/etcd-peers.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: cluster/consensus
+
 consensusSuite('Raft', async (): Promise<SuiteCluster> => {
   const peers = await TestPeers.open()
   await three(peers)

@@ -11,6 +11,8 @@ import { whyNoMachines } from '../../support/machines.ts'
 import { until } from '../../support/until.ts'
 import { ApplicationWorld, blockWith, secret } from './world.ts'
 
+// Covers: docs/production
+
 function whySkipped(): string | undefined {
   if (!isLongRun) return 'it waits for minutes, so only "npm run test:long" runs it'
   const missing = ['haproxy', 'nft', 'curl'].find(program => spawnSync(program, ['-v']).error)

@@ -14,6 +14,9 @@ import { isLongRun } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 import { firstPin } from './case.ts'
 
+// Covers: proxy/kubo, proxy/http
+// Own process: the tests count the sockets and the memory of the daemon.
+
 const isLinux = process.platform === 'linux'
 /** Pooled connections to Kubo may stay. */
 const pooled = 64

@@ -10,6 +10,8 @@ import { TestKubo } from '../../support/kubo.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/kubo, cluster/kubo
+
 describe('a call that waits for a block', { timeout: 200_000 }, () => {
   const held = new AsyncDisposableStack()
   const absent = testCid(1)

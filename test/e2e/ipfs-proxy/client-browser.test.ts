@@ -5,6 +5,8 @@ import { after, before, describe, test } from 'node:test'
 import { findChromium, TestPage } from '../../support/chromium.ts'
 import { neutral, startTwins, type Twins } from './twins.ts'
 
+// Covers: proxy/kubo
+
 const chromium = findChromium()
 if (chromium === undefined) {
   console.warn('SKIPPED: no Chromium is installed')

@@ -14,6 +14,8 @@ import type { Content } from './case.ts'
 import { nowhere } from './case.ts'
 import { neutral, startTwins, type Twins } from './twins.ts'
 
+// Covers: proxy/kubo
+
 interface Outcome {
   readonly code: number
   readonly stdout: string

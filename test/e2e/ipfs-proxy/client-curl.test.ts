@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { neutral, startTwins, type Twins } from './twins.ts'
 
+// Covers: proxy/kubo
+
 const curl = (() => {
   try {
     return execFileSync('curl', ['--version'], { encoding: 'utf8' }).split('\n')[0]

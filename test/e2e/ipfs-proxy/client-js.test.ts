@@ -7,6 +7,8 @@ import type { Content } from './case.ts'
 import { nowhere } from './case.ts'
 import { neutral, startTwins, type Twins } from './twins.ts'
 
+// Covers: proxy/kubo
+
 type Call = (kubo: KuboRPCClient, content: Content & { readonly cid: (text: string) => CID }) => Promise<unknown> | AsyncIterable<unknown>
 
 const calls: Readonly<Record<string, Call>> = {

@@ -11,6 +11,8 @@ import { goProgram, type Program, pythonWith } from '../../support/client-progra
 import { nowhere } from './case.ts'
 import { neutral, startTwins, type Twins } from './twins.ts'
 
+// Covers: proxy/kubo/http, proxy/kubo/commands
+
 const run = promisify(execFile)
 
 /** What the proxy still does wrong. It is to be empty. */

@@ -5,6 +5,8 @@ import { TestDaemon } from '../../support/daemon.ts'
 import { TestKubo } from '../../support/kubo.ts'
 import { collect } from '../../support/stream.ts'
 
+// Covers: proxy/kubo, proxy/options
+
 const opened = new AsyncDisposableStack()
 after(() => opened.disposeAsync())
 const kubo = opened.use(await TestKubo.start())

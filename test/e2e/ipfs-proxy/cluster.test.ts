@@ -11,6 +11,8 @@ import { isRunning, LocalCluster } from '../../support/local-cluster.ts'
 import { timed } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/kubo, cluster/copies
+
 interface Progress {
   readonly Progress?: number
   readonly Bytes?: number

@@ -6,6 +6,8 @@ import { Relay, type RelayChanges } from '../../support/relay.ts'
 import { type Case, type Content, fill } from './case.ts'
 import { allCases, ask } from './differential.ts'
 
+// Covers: proxy/kubo/http
+
 describe('the comparer', () => {
   let kubo: TestKubo
   let twin: TestKubo

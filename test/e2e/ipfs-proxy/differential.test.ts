@@ -12,6 +12,8 @@ import { type Allowed, allowed, isAllowed, pending } from './differences.ts'
 import { type Asked, allCases, ask } from './differential.ts'
 import { startTwins } from './twins.ts'
 
+// Covers: proxy/kubo
+
 describe('nobody can tell the proxy from Kubo', () => {
   let kubo: Asked
   let proxy: Asked

@@ -13,6 +13,8 @@ import { type KuboConfig, kuboProgram, TestKubo } from '../../support/kubo.ts'
 import { settled } from '../../support/settled.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/kubo, cluster/content
+
 const otherImport = {
   CidVersion: 1,
   HashFunction: 'sha2-512',

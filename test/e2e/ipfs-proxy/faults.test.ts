@@ -10,6 +10,8 @@ import { timed } from '../../support/long-run.ts'
 import { until } from '../../support/until.ts'
 import { type Content, fill } from './case.ts'
 
+// Covers: proxy/kubo
+
 interface Kind {
   readonly name: string
   readonly steps: (content: Content, upload: Buffer) => Exchange['steps']

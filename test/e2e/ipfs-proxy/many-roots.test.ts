@@ -8,6 +8,8 @@ import { until } from '../../support/until.ts'
 import { type Content, nowhere } from './case.ts'
 import { startTwins } from './twins.ts'
 
+// Covers: proxy/kubo, cluster/pins
+
 interface Call {
   readonly path: string
   readonly files?: readonly (string | Buffer)[]

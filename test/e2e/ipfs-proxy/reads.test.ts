@@ -16,6 +16,8 @@ import { settled } from '../../support/settled.ts'
 import { smallDisk } from '../../support/small-disk.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/kubo, cluster/content
+
 const mebibyte = 2 ** 20
 
 /** Adds the files in a folder, without a pin. */

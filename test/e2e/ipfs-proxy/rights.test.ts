@@ -7,6 +7,8 @@ import { call } from '../../support/ipfs-proxy.ts'
 import { TestKubo } from '../../support/kubo.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/kubo
+
 const shows = (token: string) => ({ headers: { Authorization: `Bearer ${token}` } })
 
 // Evidence for: Rights

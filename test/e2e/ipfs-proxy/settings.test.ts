@@ -17,6 +17,8 @@ import { freePorts } from '../../support/ports.ts'
 import { until } from '../../support/until.ts'
 import { nowhere } from './case.ts'
 
+// Covers: proxy/kubo, cli/daemon
+
 const kuboSecret = 'bearer:kubos-own-secret'
 
 /** What the daemon asks for at its start, from a Kubo that lets in only who has its secret. */

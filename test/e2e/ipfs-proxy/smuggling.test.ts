@@ -12,6 +12,8 @@ import { until } from '../../support/until.ts'
 import { listings, streams } from './odd-requests.ts'
 import { startTwins, type Twins } from './twins.ts'
 
+// Covers: proxy/kubo/http
+
 /** Each run sends up to `atOnce` streams. */
 const numRuns = givenSeed === undefined ? 80 : 250
 const atOnce = 8

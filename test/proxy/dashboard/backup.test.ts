@@ -5,6 +5,8 @@ import { Dashboard, skip } from '../../support/dashboard.ts'
 import { changeOverview } from '../../support/overrides.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
+// Covers: proxy/dashboard, src/status
+
 test('the first page says that there is no backup, or how old the last complete one is', { skip }, async () => {
   const cluster = await testCluster()
   await cluster.pin(testCid(1))

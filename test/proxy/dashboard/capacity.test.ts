@@ -4,6 +4,8 @@ import { testCid } from '../../support/cids.ts'
 import { Dashboard, skip } from '../../support/dashboard.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
+// Covers: proxy/dashboard, src/status
+
 test('the overview shows the used space and what fits with its copies, and no sum of free bytes', { skip }, async () => {
   const cluster = await testCluster({ peers: 3, prepare: kubo => (kubo.repoBytes = 23e9) })
   await using dashboard = await Dashboard.open(cluster)

@@ -16,6 +16,8 @@ import { openTestServer, untilPolicyAllows } from '../../support/rest.ts'
 import { startCluster, type TestCluster, testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/dashboard, src/status
+
 const pins = 250
 const uploaded = testCid('uploaded')
 

@@ -10,6 +10,8 @@ import { ScriptedKubo } from '../../support/ipfs-proxy.ts'
 import { startCluster, type TestCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/dashboard, src/status
+
 if (skip) test('names on the dashboard', { skip }, () => {})
 
 describe('names on the dashboard', { skip }, () => {

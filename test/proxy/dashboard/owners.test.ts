@@ -10,6 +10,8 @@ import { streamOf } from '../../support/stream.ts'
 import { startCluster, type TestCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/dashboard, src/status
+
 if (skip) test('owners on the dashboard', { skip }, () => {})
 
 describe('owners on the dashboard', { skip }, () => {

@@ -12,6 +12,8 @@ import { openTestServer } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/dashboard, src/status
+
 /** Serves `upstream()` under `/cluster`, and does not add a slash to that path, as Traefik's `StripPrefix`. */
 async function openProxy(upstream: () => string) {
   const outside: string[] = []

@@ -11,6 +11,8 @@ import { peerIds } from '../../support/peer-ids.ts'
 import { startCluster, type TestCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
+// Covers: proxy/dashboard, src/status
+
 if (skip) test('takedown on the dashboard', { skip }, () => {})
 
 describe('takedown on the dashboard', { skip }, () => {

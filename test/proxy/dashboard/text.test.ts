@@ -7,6 +7,8 @@ import { changePeers } from '../../support/overrides.ts'
 import { peerIds } from '../../support/peer-ids.ts'
 import { startCluster, type TestCluster } from '../../support/test-cluster.ts'
 
+// Covers: proxy/dashboard, src/status
+
 const markup = '<img src=x onerror="window.taken=1"><b class=foreign>bold</b> & "quotes"'
 const texts = {
   markup,

@@ -5,6 +5,8 @@ import { Dashboard, skip } from '../../support/dashboard.ts'
 import { changeOverview, changePeers } from '../../support/overrides.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
+// Covers: proxy/dashboard, src/status
+
 test('the overview and the peers show how far a refill and the moves are', { skip }, async () => {
   const cluster = await testCluster()
   await cluster.pin(testCid(1))

@@ -14,6 +14,8 @@ import { kuboArchive } from '../../../../cli/up/kubo/release.ts'
 import { kuboVersion } from '../../../../cli/up/kubo-binary.ts'
 import { broken, KuboPlace, kubo } from '../kubo-sandbox.ts'
 
+// Covers: cli/up
+
 test('the program of the archive is kept, and whatever lies before and behind it is not', async () => {
   await using place = await KuboPlace.make()
   const { found, error } = await download(

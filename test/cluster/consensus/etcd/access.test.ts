@@ -13,6 +13,8 @@ import { EtcdServers, withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
 import { until } from '../../../support/until.ts'
 
+// Covers: cluster/consensus/etcd
+
 const run = promisify(execFile)
 const cannotStart = (words: RegExp) => (error: unknown) => isFault(error, 'cannot_start') && words.test(error.message)
 

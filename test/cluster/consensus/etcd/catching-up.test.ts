@@ -15,6 +15,8 @@ import { advised } from '../../../support/remedies.ts'
 import { collect } from '../../../support/stream.ts'
 import { until } from '../../../support/until.ts'
 
+// Covers: cluster/consensus/etcd
+
 const skip = withoutEtcd
 
 async function propose({ consensus }: EtcdPeer, operation: PinOperation) {

@@ -8,6 +8,8 @@ import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts
 import { grpcFrame } from '../../../../cluster/consensus/etcd/frames.ts'
 import { unresponsiveHost } from '../../../support/relay.ts'
 
+// Covers: cluster/consensus/etcd
+
 async function answeringServer() {
   const server = createServer().listen(0, '127.0.0.1')
   server.on('stream', stream => {

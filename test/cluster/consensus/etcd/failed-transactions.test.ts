@@ -15,6 +15,8 @@ import { testSeed } from '../../../support/long-run.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { until } from '../../../support/until.ts'
 
+// Covers: cluster/consensus/etcd
+
 type Answer = 'confirmed' | 'refused' | 'unknown'
 
 /** Part of the key of every slot, and so of every transaction that commits changes or finds out what became of them. */

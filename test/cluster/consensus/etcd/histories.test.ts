@@ -19,6 +19,8 @@ import { examplePin } from '../../../support/pins.ts'
 import { Relay } from '../../../support/relay.ts'
 import { until } from '../../../support/until.ts'
 
+// Covers: cluster/consensus/etcd
+
 const nextRandom = seededRandom()
 
 const names = ['a', 'b', 'c', 'd', 'e'] as const

@@ -9,6 +9,8 @@ import { type EtcdPeer, EtcdPeers } from '../../../support/etcd-peers.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { until } from '../../../support/until.ts'
 
+// Covers: cluster/consensus/etcd
+
 async function pin({ consensus }: EtcdPeer, name: string): Promise<number> {
   return (await consensus.propose(encodeOperation({ type: 'pin', pin: { ...examplePin, cid: inline(name), name }, basedOn: 0 }))).index
 }

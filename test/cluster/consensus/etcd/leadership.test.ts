@@ -6,6 +6,8 @@ import { EtcdPeers } from '../../../support/etcd-peers.ts'
 import { Relay } from '../../../support/relay.ts'
 import { until } from '../../../support/until.ts'
 
+// Covers: cluster/consensus/etcd
+
 test('a peer that has won the election leads, also if the answer of etcd was lost', { skip: withoutEtcd }, async () => {
   await using peers = await EtcdPeers.open()
   await using relay = new Relay()

@@ -13,6 +13,8 @@ import { type EtcdPeer, EtcdPeers } from '../../../support/etcd-peers.ts'
 import { examplePin } from '../../../support/pins.ts'
 import { until } from '../../../support/until.ts'
 
+// Covers: cluster/consensus/etcd
+
 const skip = withoutEtcd
 const { watch } = EtcdConnection.prototype
 
