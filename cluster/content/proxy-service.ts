@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream'
 import type { ContentApi } from '../../src/api/gateway.ts'
-import type { FailoverApi, RelayedPort } from '../../src/api/proxy-failover.ts'
+import type { FailoverApi, HolderSearch, RelayedPort } from '../../src/api/proxy-failover.ts'
 import type { ReadPermit } from '../../src/api/read-permits.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -85,7 +85,7 @@ export class ProxyService implements FailoverApi {
     return (await this.#parts.reads?.hasCopies(paths)) ?? false
   }
 
-  async holdersForRead(paths: readonly string[], options: Abortable): Promise<readonly PeerId[]> {
+  async holdersForRead(paths: readonly string[], options: HolderSearch): Promise<readonly PeerId[]> {
     return this.#parts.reads ? this.#parts.holders.of(paths, options) : []
   }
 

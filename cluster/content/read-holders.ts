@@ -1,8 +1,10 @@
 /**
  * Chooses the members that answer a read at the IPFS proxy, so that this peer's Kubo stores no copy. While there is ample room, that Kubo
  * still caches what would be slow to relay: the pins of distant holders, and CIDs that only a lookup at all members would find.
+ * Until it is nearly full, it also fetches what a holder would serve worse: with unhashed bytes, or in an answer that cannot be continued.
  */
 import type { ContentApi } from '../../src/api/gateway.ts'
+import type { HolderSearch } from '../../src/api/proxy-failover.ts'
 import { rootCidOf } from '../../src/api/read-permits.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -16,6 +18,8 @@ export interface ReadHoldersParts extends Pick<ContentApi, 'self' | 'locate' | '
   readonly pinset: Pick<Pinset, 'get'>
   readonly reads: Pick<ReadPermits, 'hasReached'>
   readonly blocks: Pick<Blocks, 'presenceOf'>
+  /** Whether a member's Kubo is known to hash each block that it reads. */
+  readonly hashesOnRead: (member: PeerId) => boolean
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
@@ -45,10 +49,10 @@ export class ReadHolders {
   }
 
   /** See `FailoverApi.holdersForRead`. */
-  async of(paths: readonly string[], { signal }: Abortable): Promise<readonly PeerId[]> {
+  async of(paths: readonly string[], { canBeContinued = true, signal }: HolderSearch): Promise<readonly PeerId[]> {
     if (paths.length > pathsMax) return []
     using limit = new AbortScope([signal], { ms: chooseMs })
-    return await unlessAborted(this.#choose(paths, limit), limit.signal).catch(() => [])
+    return await unlessAborted(this.#choose(paths, { canBeContinued, signal: limit.signal }), limit.signal).catch(() => [])
   }
 
   recordAnswer(member: PeerId, tookMs: number): void {
@@ -56,18 +60,23 @@ export class ReadHolders {
     this.#answers.set(member, { count: count + 1, fastestMs: Math.min(fastestMs, tookMs), lastAtMs: this.#parts.clock.monotonicMs() })
   }
 
-  async #choose(paths: readonly string[], { signal }: Abortable): Promise<readonly PeerId[]> {
-    const { self, reads, blocks } = this.#parts
+  async #choose(paths: readonly string[], { canBeContinued, signal }: HolderSearch): Promise<readonly PeerId[]> {
+    const { self, reads, blocks, hashesOnRead } = this.#parts
     if (!this.#settings.readsFromHolders && !(await reads.hasReached('short'))) return []
     const mayCache = !(await reads.hasReached('crowded'))
+    const hasRoom = mayCache || !(await reads.hasReached('nearly full'))
+    if (hasRoom && !canBeContinued) return []
     const [first = [], ...others] = await Promise.all(paths.map(path => this.#completeHolders(path, { mayCache, signal })))
-    const holders = first.filter(peer => others.every(ofPath => ofPath.includes(peer)))
+    const complete = first.filter(peer => others.every(ofPath => ofPath.includes(peer)))
+    // Bitswap hashes each block, and nothing hashes the answer of a holder.
+    const hashing = complete.filter(hashesOnRead)
+    const holders = hasRoom ? hashing : complete
     const near = holders.filter(peer => !this.#isDistant(peer))
-    if (holders.length === 0 || holders.includes(self) || (mayCache && near.length === 0)) return []
+    if (holders.length === 0 || complete.includes(self) || (mayCache && near.length === 0)) return []
     // Only this Kubo knows its denylist, and it refuses a path in its own words.
     const found = await Promise.all(paths.map(path => blocks.presenceOf(path, { signal })))
     if (found.some(presence => presence === 'blocked' || presence === 'unknown')) return []
-    return [...new Set([...near, ...holders])]
+    return [...new Set([...near.filter(hashesOnRead), ...hashing, ...near, ...holders])]
   }
 
   async #completeHolders(path: string, { mayCache, signal }: { readonly mayCache: boolean } & Abortable): Promise<readonly PeerId[]> {

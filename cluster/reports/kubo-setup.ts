@@ -20,6 +20,7 @@ type Section = NonNullable<Report['kuboSetup']>
 
 /** Kubo's default for `Swarm.ConnMgr.HighWater`. */
 const defaultHighWater = 96
+const hashOnReadKey = 'Datastore.HashOnRead'
 const retryMs = 2_000
 /** Address filters that are named in a report. */
 const namedMax = 3
@@ -68,6 +69,12 @@ export class KuboSetup {
   }
 }
 
+/** Whether a report shows that its Kubo has `Datastore.HashOnRead`. A Kubo that hides its configuration has no findings at all. */
+export function isHashingOnRead(setup: Report['kuboSetup']): boolean {
+  // COMPAT(0.7.0): its peers do not say so, but report `highWater` only if they have read the configuration.
+  return setup?.hashesOnRead ?? (setup?.highWater !== undefined && !setup.missingSettings?.includes(hashOnReadKey))
+}
+
 /** The configuration itself stays out of the report, because that of a datastore can have secrets. */
 function findingsIn(config: object, settings: KuboSetupSettings): Partial<Section> {
   const disabledBitswap = ['Bitswap.Libp2pEnabled', 'Bitswap.ServerEnabled'].filter(key => settingOf(config, key) === false)
@@ -75,6 +82,7 @@ function findingsIn(config: object, settings: KuboSetupSettings): Partial<Sectio
   const blockstore = blockstoreType(config) ?? 'flatfs'
   const highWater = settingOf(config, 'Swarm.ConnMgr.HighWater') ?? defaultHighWater
   return {
+    hashesOnRead: settingOf(config, hashOnReadKey) === true,
     ...(disabledBitswap.length > 0 && { disabledBitswap }),
     ...(missing.length > 0 && { missingSettings: missing }),
     ...(blockstore !== 'flatfs' && { blockstore }),

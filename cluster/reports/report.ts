@@ -84,6 +84,8 @@ const shape = z.object({
       missingSettings: z.array(z.string()).optional(),
       /** The type of the datastore that has its blocks, unless that is flatfs. */
       blockstore: z.string().optional(),
+      /** `Datastore.HashOnRead`. Absent if Kubo hides its configuration. */
+      hashesOnRead: z.boolean().optional(),
       lacksSync: z.boolean().optional(),
       hasDefaultStorageMax: z.boolean().optional(),
       /** It closes connections above this number (`Swarm.ConnMgr.HighWater`). */

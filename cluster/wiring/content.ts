@@ -1,7 +1,7 @@
 /** Builds what carries content between members: batches of blocks, and the calls that one IPFS proxy hands to another. */
 
 import { recycle } from '../../src/runtime/chunks.ts'
-import type { Cid } from '../../src/types.ts'
+import type { Cid, PeerId } from '../../src/types.ts'
 import { BlockCache } from '../content/block-cache.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
 import { DamageReports } from '../content/damage-reports.ts'
@@ -9,6 +9,7 @@ import { FailedReads } from '../content/failed-reads.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService, type ProxyServiceParts } from '../content/proxy-service.ts'
 import { ReadHolders } from '../content/read-holders.ts'
+import { isHashingOnRead } from '../reports/kubo-setup.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import { BlockRepairer } from '../tracker/scrub/block-repairer.ts'
 import type { AdmissionParts } from './admission.ts'
@@ -103,7 +104,9 @@ function buildProxyService(
       return { id, isKuboUp: roster.isKuboUp(id), canTakeCopy: unavailable === undefined, freeBytes: report?.freeBytes ?? 0 }
     })
   const locate: ProxyServiceParts['locate'] = (cid, options) => features.parts.hooks.locate(cid, options)
-  const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, blocks: ipfs.kubo.blocks, clock }, settings)
+  const hashesOnRead = (member: PeerId): boolean => isHashingOnRead(monitor.of(member)?.report.kuboSetup)
+  const { blocks } = ipfs.kubo
+  const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, blocks, hashesOnRead, clock }, settings)
   return new ProxyService({
     carrier: network.carrier,
     rpc: network,

@@ -177,7 +177,7 @@ class IpfsProxy implements OpenServer {
     this.#uploads = uploads
     this.#profile = new KuboProfile({ ...parts, gate: this.#runner.gate }, { node: settings.node, file: settings.profileFile })
     this.#failover = new MemberRelay({ cluster, uploads, profile: this.#profile, log }, { waitFor })
-    this.#reads = new ReadRouter({ cluster, relay: this.#failover })
+    this.#reads = new ReadRouter({ cluster, relay: this.#failover, upstream: this.#upstream })
   }
 
   async start(): Promise<void> {

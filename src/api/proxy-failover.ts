@@ -9,6 +9,11 @@ export interface RelayedPort {
   readonly port?: 'proxy' | 'rest'
 }
 
+export interface HolderSearch extends Abortable {
+  /** Whether another Kubo can continue the answer if a holder fails. Default: it can. */
+  readonly canBeContinued?: boolean
+}
+
 export interface FailoverApi extends ReadAdmission {
   /** Whether the Kubo behind the proxy has failed this peer's last check. */
   isKuboSuspected(): boolean
@@ -32,7 +37,7 @@ export interface FailoverApi extends ReadAdmission {
    * The members that should answer a read in place of the Kubo behind the proxy, in the order in which to ask them. It never fails.
    * @returns none if that Kubo should answer: because it may cache the content, its denylist has a path, or no member is known to have them all
    */
-  holdersForRead(paths: readonly string[], options: Abortable): Promise<readonly PeerId[]>
+  holdersForRead(paths: readonly string[], options: HolderSearch): Promise<readonly PeerId[]>
 
   /** Notes how long a holder took until its answer began, which shows whether it is distant. */
   recordAnswer(holder: PeerId, tookMs: number): void

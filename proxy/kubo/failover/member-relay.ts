@@ -43,7 +43,7 @@ interface FailoverClient {
   readonly canWait?: boolean
 }
 
-interface HolderClient extends Pick<FailoverClient, 'hasToken'>, Pick<MemberRequest, 'silenceMs' | 'signal'> {
+interface HolderClient extends Pick<FailoverClient, 'hasToken'>, Pick<MemberRequest, 'signal'> {
   readonly address: string
 }
 
@@ -56,8 +56,6 @@ interface MemberRequest extends Pick<FailoverClient, 'canWait'> {
   readonly isForHolder?: boolean
   /** Has the body, if the request is a client's. */
   readonly exchange?: ReplayableExchange
-  /** A member whose answer has not begun within this time has not taken the call. */
-  readonly silenceMs?: number | undefined
   readonly signal: AbortSignal
 }
 
@@ -133,10 +131,10 @@ export class MemberRelay implements Disposable {
   }
 
   /** For a read without a body. @returns the response, with its head read; `undefined` if the holder does not take the call */
-  askHolder(holder: PeerId, head: RequestHead, { address, hasToken, ...limits }: HolderClient): Promise<MemberResponse | undefined> {
+  askHolder(holder: PeerId, head: RequestHead, { address, hasToken, signal }: HolderClient): Promise<MemberResponse | undefined> {
     const { path, query } = targetForMember(head)
     const headers = headersFor(head, { hasToken, waitFor: this.#waitFor() })
-    const request = { target: `${path}?${query}`, headers, relay: { address }, isUpload: false, isForHolder: true, ...limits }
+    const request = { target: `${path}?${query}`, headers, relay: { address }, isUpload: false, isForHolder: true, signal }
     return this.#askInTurn([holder], request, notTaken).catch(() => undefined)
   }
 
@@ -169,7 +167,7 @@ export class MemberRelay implements Disposable {
         using held = new DisposableStack()
         const answer = held.use(await this.#send(member, { ...request, relay }))
         const sentMs = performance.now()
-        const { status } = await answer.head(request.silenceMs)
+        const { status } = await answer.head()
         if (request.isForHolder) this.#parts.cluster.recordAnswer(member, performance.now() - sentMs)
         if (!memberFailures.includes(status)) {
           held.move()

@@ -1,4 +1,4 @@
-/** The response of another member's proxy, read no faster than it is used. */
+/** The response of another member's proxy, or of a Kubo, read no faster than it is used. */
 import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
 import type { MemberConnection } from './member-connections.ts'
 
@@ -47,18 +47,17 @@ export class MemberResponse implements Disposable {
     return this.#trailers ?? ''
   }
 
-  /** @param silenceMs the response breaks off if the member sends nothing for this time */
-  async head(silenceMs?: number): Promise<ResponseHead> {
-    while (this.#head === undefined) await this.#read(silenceMs)
+  async head(): Promise<ResponseHead> {
+    while (this.#head === undefined) await this.#read()
     return this.#head
   }
 
-  /** The body without its framing. Kubo's small chunks are joined. @param silenceMs as for {@link head} */
-  async *content(silenceMs?: number): AsyncGenerator<Buffer, void, undefined> {
+  /** The body without its framing. Kubo's small chunks are joined. */
+  async *content(): AsyncGenerator<Buffer, void, undefined> {
     for (;;) {
       if (this.#content.length > 0) yield Buffer.concat(this.#content.splice(0))
       if (this.#trailers !== undefined) return
-      await this.#read(silenceMs)
+      await this.#read()
     }
   }
 
@@ -70,8 +69,7 @@ export class MemberResponse implements Disposable {
     else this.#close()
   }
 
-  async #read(silenceMs: number | undefined): Promise<void> {
-    using _timer = silenceMs === undefined ? undefined : setTimeout(this.#close, silenceMs)
+  async #read(): Promise<void> {
     const read = this.#parser.isUnparsable ? undefined : await this.#reads.next()
     if (read === undefined || read.done) throw new Error('the response of the member broke off')
     this.#parser.read(read.value)

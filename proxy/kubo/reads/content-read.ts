@@ -1,8 +1,17 @@
 /** Finds the calls that can make Kubo fetch blocks only to read them, and says which of them a holder may answer. */
 import { tryCid } from '../../../src/text/codec.ts'
-import { parseKuboFlag } from '../commands/call.ts'
+import { parseKuboFlag, timeoutOf } from '../commands/call.ts'
 import { hasBody, type RequestHead } from '../http/head.ts'
 import { readQuery, splitTarget } from '../http/target.ts'
+
+/**
+ * How another Kubo continues an answer.
+ * - `offset`: it is asked for the rest.
+ * - `bytes`: it gives the same bytes, and those that the client has are skipped.
+ * - `entries`: it gives a TAR archive with the same entries, but other times.
+ * - `none`: its answer may differ throughout.
+ */
+export type Continuation = 'offset' | 'bytes' | 'entries' | 'none'
 
 export interface ContentRead {
   readonly command: string
@@ -14,14 +23,28 @@ export interface ContentRead {
   readonly canBeOffline: boolean
   /** The client has forbidden Kubo to fetch. */
   readonly isOffline: boolean
+  readonly continuation: Continuation
+  /** The client's `timeout`; `null` if it has set none, or one that Kubo refuses. */
+  readonly timeoutMs: number | null
 }
 
-const forAnyKubo = ['cat', 'get', 'ls', 'block/get', 'dag/get', 'dag/export', 'dag/stat', 'dag/resolve', 'resolve']
+/** The answers of these depend only on the content. */
+export const relayedReads: readonly string[] = [
+  'cat',
+  'get',
+  'ls',
+  'block/get',
+  'dag/get',
+  'dag/export',
+  'dag/stat',
+  'dag/resolve',
+  'resolve'
+]
 /** Programs use these to have this Kubo fetch content, or to learn whether it has some. */
 const forThisKubo = ['refs', 'block/stat']
 /** These belong to this Kubo too, and ignore `offline`. */
 const ofMfs = ['files/read', 'files/cp', 'files/ls', 'files/stat']
-const commands = new Set([...forAnyKubo, ...forThisKubo, ...ofMfs, 'object/diff'])
+const commands = new Set([...relayedReads, ...forThisKubo, ...ofMfs, 'object/diff'])
 export const offlineOptions: readonly string[] = ['offline', 'local', 'L']
 
 /**
@@ -37,10 +60,40 @@ export function contentReadOf(head: RequestHead, path: string): ContentRead | un
   const query = readQuery(splitTarget(head.target).query)
   const paths = hasBody(head) ? [] : [...inPath, ...(query.get('arg') ?? [])]
   const canBeOffline = !ofMfs.includes(command)
-  const isOffline = [...offlineOptions, 'local-only'].some(option => query.get(option)?.some(value => parseKuboFlag(value) !== false))
+  const isOffline = hasFlag(query, [...offlineOptions, 'local-only'])
   const fetchesOnlyFolders = (isOffline && canBeOffline) || command.endsWith('resolve')
   if (fetchesOnlyFolders && paths.length > 0 && paths.every(isRoot)) return undefined
-  return { command, paths, isForAnyKubo: forAnyKubo.includes(command) && !isOffline, canBeOffline, isOffline }
+  const isForAnyKubo = relayedReads.includes(command) && !isOffline
+  const timeoutMs = timeoutOf(query.get('timeout')?.[0]) ?? null
+  return { command, paths, isForAnyKubo, canBeOffline, isOffline, continuation: continuationOf(command, query), timeoutMs }
+}
+
+type Query = ReadonlyMap<string, readonly string[]>
+
+function continuationOf(command: string, query: Query): Continuation {
+  switch (command) {
+    case 'cat':
+      return ['offset', 'o', 'length', 'l'].some(option => query.has(option)) ? 'bytes' : 'offset'
+    case 'get':
+      // The times of the entries change all compressed bytes after them, and the checksum.
+      return hasFlag(query, ['compress', 'C']) ? 'none' : 'entries'
+    case 'ls':
+      // The entries of a sharded folder come as its blocks arrive. Without `stream` they are sorted.
+      return hasFlag(query, ['stream', 's']) ? 'none' : 'bytes'
+    case 'block/get':
+    case 'dag/export':
+    case 'dag/get':
+    case 'dag/resolve':
+    case 'dag/stat':
+    case 'resolve':
+      return 'bytes'
+    default:
+      return 'none'
+  }
+}
+
+function hasFlag(query: Query, names: readonly string[]): boolean {
+  return names.some(name => query.get(name)?.some(value => parseKuboFlag(value) !== false))
 }
 
 function isRoot(path: string): boolean {

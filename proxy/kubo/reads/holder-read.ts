@@ -1,149 +1,227 @@
-/** A read that holders answer in place of this peer's Kubo. If one fails in the middle of a download, the next continues at the same byte. */
+/**
+ * A read that holders answer in place of this peer's Kubo. If the one that answers fails or falls silent, the others are asked in turn, and
+ * then this peer's Kubo, each from the position that the client has reached. A silent one is not given up, because it may only be slow:
+ * the first that has something new for the client goes on, and the other calls are ended.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { PeerId } from '../../../src/types.ts'
+import { CommandAnswer } from '../commands/command-answer.ts'
 import { beginResponse, endResponse } from '../failover/member-relay.ts'
 import type { MemberResponse } from '../failover/member-response.ts'
 import type { Exchange, Serve } from '../http/connection.ts'
-import type { ResponseHead } from '../http/response-parser.ts'
-import type { Header, ResponseWriter } from '../http/response-writer.ts'
-import { readQuery, requestPathOf, splitTarget } from '../http/target.ts'
+import type { Header } from '../http/response-writer.ts'
+import { changedQuery, splitTarget } from '../http/target.ts'
+import type { ContentRead } from './content-read.ts'
+import { beginning, type KuboFailure, type Progress, ReadAttempt, type Step } from './read-attempt.ts'
+import type { ReadTimeout } from './read-timeout.ts'
 
-/** @returns `undefined` if the holder does not take the call */
-export type Ask = (
-  holder: PeerId,
-  target: string,
-  limits: { silenceMs: number | undefined; signal: AbortSignal }
-) => Promise<MemberResponse | undefined>
+export const ownKubo = 'own Kubo'
+export type Source = PeerId | typeof ownKubo
 
 interface HolderReadParts {
-  readonly ask: Ask
+  /** Rejects, or returns `undefined`, if the source does not take the call. */
+  readonly ask: (source: Source, target: string, signal: AbortSignal) => Promise<MemberResponse | undefined>
   /** The holders that can answer now. Never rejects. */
   readonly findHolders: (signal: AbortSignal) => Promise<readonly PeerId[]>
 }
 
-interface Attempt {
-  readonly holder: PeerId
-  readonly answer: MemberResponse
-  readonly head: ResponseHead
-  /** The position in the download at which the answer begins. */
-  readonly startBytes: number
+interface HolderReadOptions {
+  readonly holders: readonly PeerId[]
+  readonly target: string
+  readonly read: Pick<ContentRead, 'continuation'>
+  readonly timeout: ReadTimeout
+  readonly cors: readonly Header[]
 }
 
-/** A holder that sends nothing for this time is given up, if there is another. Its Kubo may be frozen, or wait for a bad block. */
-const silenceMs = 5_000
-/** Ends a download whose holders keep failing after a few bytes. */
-const resumesMax = 16
-/** A holder whose Kubo has just restarted is unknown or refuses for a moment, so a download looks for one this often before it breaks off. */
+/** A call to a source, with the step that it is working on. */
+interface Call {
+  readonly attempt: ReadAttempt
+  next: Promise<readonly [Source, Step]> | undefined
+}
+
+/** The state of one wait for progress. */
+interface Turn {
+  /** The sources that are yet to be asked. */
+  waiting: Source[]
+  /** Those that would give the same useless answer again. */
+  readonly exhausted: Set<Source>
+  searchesLeft: number
+  /** The last error of a holder. */
+  failure: KuboFailure | undefined
+}
+
+/** `undefined`: no source takes the call, or the client has left. */
+type Outcome = Progress | KuboFailure | { readonly kind: 'timeout' } | undefined
+
+/** A holder whose Kubo has just restarted is unknown or refuses for a moment, so a download without any source looks for one this often. */
 const search = { times: 10, pauseMs: 500 } as const
-/** Kubo dates the entries of a TAR archive with the current time, so two archives differ in these bytes of each header. */
-const tarTime = { recordBytes: 512, from: 136, to: 156 } as const
+/** Kubo's message. */
+const deadlineExceeded = 'context deadline exceeded'
 
 export class HolderRead {
   readonly #parts: HolderReadParts
-  readonly #target: string
-  readonly #query: ReadonlyMap<string, readonly string[]>
-  readonly #waiting: PeerId[]
-  /** An error of Kubo may be that of one copy, so one more holder is asked. That would double a client's `timeout`. */
-  #mayRetryError: boolean
-  #askedCount = 0
-  #sentBytes = 0
-  /** The last piece that the client has got. */
-  #tail: Buffer = Buffer.alloc(0)
+  readonly #options: HolderReadOptions
+  readonly #calls = new Map<Source, Call>()
+  #holders: readonly PeerId[]
+  /** The source of the last progress. */
+  #current: Source | undefined
+  #position = beginning
+  /** When a source has last sent something, or was asked. */
+  #activeAtMs = 0
 
-  constructor(parts: HolderReadParts, { holders, target }: { readonly holders: readonly PeerId[]; readonly target: string }) {
+  constructor(parts: HolderReadParts, options: HolderReadOptions) {
     this.#parts = parts
-    this.#target = target
-    this.#query = readQuery(splitTarget(target).query)
-    this.#waiting = [...holders]
-    this.#mayRetryError = !this.#query.has('timeout')
+    this.#options = options
+    this.#holders = options.holders
   }
 
   /** @returns what writes the client's response; `undefined` if no holder takes the call */
-  async begin(cors: readonly Header[], signal: AbortSignal): Promise<Serve | undefined> {
-    const first = await this.#askNext(signal)
-    return first && (exchange => this.#serve(first, cors, exchange))
+  async begin(signal: AbortSignal): Promise<Serve | undefined> {
+    // The client may leave before the response is written, or so early that it never is.
+    const endCalls = (): void => this.#endCalls()
+    signal.addEventListener('abort', endCalls)
+    const release = (): void => {
+      signal.removeEventListener('abort', endCalls)
+      endCalls()
+    }
+    const first = await this.#nextOutcome(signal)
+    if (first === undefined) return void release()
+    return exchange => this.#serve(first, exchange).finally(release)
   }
 
-  async #serve(first: Attempt, cors: readonly Header[], { response, signal }: Exchange): Promise<void> {
+  async #serve(first: NonNullable<Outcome>, { response, signal }: Exchange): Promise<void> {
+    const { cors } = this.#options
+    if (first.kind === 'timeout')
+      return new CommandAnswer(response, { format: 'json', isStream: false, headers: cors }).fail(new Error(deadlineExceeded))
     beginResponse(response, first.head, cors)
-    // Only bytes are continued: a stream of values may come in another order from another Kubo.
-    let resumesLeft = /^x-stream-output:/im.test(first.head.text) ? resumesMax : 0
-    for (let attempt: Attempt | undefined = first; attempt !== undefined; attempt = await this.#resume(signal)) {
-      using _answer = attempt.answer
-      const sentBefore = this.#sentBytes
-      const hasOther = resumesLeft > 0 && this.#waiting.length > 0
-      if (attempt.head.status === first.head.status && (await this.#passOn(attempt, response, hasOther).catch(() => false))) return
-      if (resumesLeft-- === 0) break
-      // A holder that has made progress may only have lost this connection, so it gets another chance after the others.
-      if (this.#sentBytes > sentBefore) this.#waiting.push(attempt.holder)
+    if (first.kind === 'error') response.writeBytes(first.body)
+    let outcome: Outcome = first
+    while (outcome?.kind === 'progress' && outcome.bytes.length > 0) {
+      if (!response.writeBytes(outcome.bytes)) await response.drained()
+      outcome = await this.#nextOutcome(signal)
     }
-    response.abort()
+    // Before the response ends, so that the client's next read finds the connection to the holder free.
+    this.#endCalls()
+    if (outcome?.kind === 'progress') response.end()
+    else if (outcome?.kind === 'timeout') endResponse(response, `X-Stream-Error: ${deadlineExceeded}`)
+    else if (outcome !== undefined && outcome.head.status === first.head.status) endResponse(response, outcome.trailers)
+    else response.abort()
   }
 
-  /** The holders that were known at the start come first, but a download may last for hours. */
-  async #resume(signal: AbortSignal): Promise<Attempt | undefined> {
-    let attempt = await this.#askNext(signal)
-    for (let searches = 0; attempt === undefined && searches < search.times && !signal.aborted; searches++) {
-      await sleep(search.pauseMs)
-      this.#waiting.push(...(await this.#parts.findHolders(signal)))
-      attempt = await this.#askNext(signal)
-    }
-    return attempt
-  }
-
-  async #askNext(signal: AbortSignal): Promise<Attempt | undefined> {
-    const startBytes = this.#canSeek ? this.#sentBytes : 0
-    const target = startBytes > 0 ? `${this.#target}&offset=${startBytes}` : this.#target
-    for (let holder = this.#waiting.shift(); holder !== undefined && !signal.aborted; holder = this.#waiting.shift()) {
-      // A large list may take long at any holder, so only the first is given up for that.
-      const mayGiveUp = this.#askedCount++ === 0 && this.#waiting.length > 0
-      const answer = await this.#parts.ask(holder, target, { silenceMs: mayGiveUp ? silenceMs : undefined, signal })
-      if (answer === undefined) continue
-      const head = await answer.head()
-      if (head.status !== 500 || !this.#retriesError()) return { holder, answer, head, startBytes }
-      answer[Symbol.dispose]()
+  /** Waits until a source has something new for the client, or none can be expected to. */
+  async #nextOutcome(signal: AbortSignal): Promise<Outcome> {
+    const turn: Turn = { waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
+    this.#activeAtMs = performance.now()
+    while (!signal.aborted) {
+      const [source, step] = (await this.#firstStep()) ?? []
+      if (source !== undefined && step !== undefined) {
+        if (step.kind === 'progress') return this.#goOnWith(source, step)
+        this.#endCall(source)
+        if (step.kind === 'error' && this.#isFinal(step, source, turn)) return step
+        if (step.kind === 'error') turn.failure = step
+        if (step.kind !== 'broken') turn.exhausted.add(source)
+      }
+      if (this.#options.timeout.isOver) return { kind: 'timeout' }
+      if (!(await this.#askAnother(turn, { isSilent: step === undefined, signal }))) return turn.failure
     }
     return undefined
   }
 
-  /** @returns whether the client's response has ended */
-  async #passOn({ answer, startBytes }: Attempt, response: ResponseWriter, hasOther: boolean): Promise<boolean> {
-    let position = startBytes
-    for await (const bytes of answer.content(hasOther ? silenceMs : undefined)) {
-      if (!this.#repeatsTail(bytes, position)) return false
-      const unsent = bytes.subarray(this.#sentBytes - position)
-      position += bytes.length
-      if (unsent.length === 0) continue
-      this.#sentBytes = position
-      this.#tail = unsent
-      if (!response.writeBytes(unsent)) await response.drained()
+  /** @returns `undefined` if no call is open, or all have become silent */
+  async #firstStep(): Promise<readonly [Source, Step] | undefined> {
+    const steps = [...this.#calls].map(([source, call]) => (call.next ??= call.attempt.next().then(step => [source, step] as const)))
+    while (steps.length > 0) {
+      const leftMs = this.#options.timeout.silentAtMs(this.#activeAtMs) - performance.now()
+      if (leftMs <= 0) break
+      const silence = Promise.withResolvers<undefined>()
+      using _timer = setTimeout(() => silence.resolve(undefined), Math.ceil(leftMs))
+      const first = await Promise.race([...steps, silence.promise])
+      if (first !== undefined) return first
     }
-    const hasFailed = /^x-stream-error: *\S/im.test(answer.trailers)
-    if (position < this.#sentBytes || (hasFailed && hasOther && this.#retriesError())) return false
-    endResponse(response, answer.trailers)
+    this.#activeAtMs = performance.now()
+    return undefined
+  }
+
+  #goOnWith(source: Source, progress: Progress): Progress {
+    for (const [other, call] of this.#calls) {
+      if (other !== source) this.#endCall(other)
+      else [call.next, this.#position] = [undefined, call.attempt.position]
+    }
+    this.#current = source
+    return progress
+  }
+
+  /**
+   * The error of a holder may be that of its copy. It stands if a second holder gives the same for the request as a whole, as for a path
+   * that does not exist. The error of this Kubo is what the client would have got without holders.
+   */
+  #isFinal({ body, trailers }: KuboFailure, source: Source, { failure }: Turn): boolean {
+    const isConfirmed = this.#current === undefined && failure?.trailers === trailers && failure.body.equals(body)
+    return isConfirmed || source === ownKubo || this.#options.timeout.isOver
+  }
+
+  /** @returns whether waiting can still bring an answer */
+  async #askAnother(turn: Turn, { isSilent, signal }: { readonly isSilent: boolean; readonly signal: AbortSignal }): Promise<boolean> {
+    const takeNext = (): Source | undefined => {
+      turn.waiting = turn.waiting.filter(source => !this.#calls.has(source) && !turn.exhausted.has(source))
+      return turn.waiting.shift()
+    }
+    const isIdle = this.#calls.size === 0
+    const hasBegun = this.#current !== undefined
+    let next = takeNext()
+    if (next === undefined && (isSilent || isIdle)) {
+      // This Kubo may wait for ever for a block that no other has, and a holder has said why.
+      if (turn.failure !== undefined && [...this.#calls.keys()].every(source => source === ownKubo)) return false
+      if (!this.#mayChangeSource) return !isIdle
+      if (isIdle && (!hasBegun || turn.searchesLeft-- === 0)) return false
+      if (isIdle) await sleep(search.pauseMs)
+      // A download may last for hours, so the holders at its start may no longer be the right ones.
+      this.#holders = await this.#parts.findHolders(signal)
+      turn.waiting = this.#sourcesInOrder()
+      next = takeNext()
+    }
+    // If nothing has come and nothing is awaited, the read passes to this Kubo in the plain way.
+    if (next === ownKubo && isIdle && !hasBegun && turn.failure === undefined) return false
+    if (next !== undefined && !signal.aborted) this.#ask(next)
     return true
   }
 
-  #retriesError(): boolean {
-    const retries = this.#mayRetryError && this.#waiting.length > 0
-    this.#mayRetryError = false
-    return retries
+  get #mayChangeSource(): boolean {
+    return this.#current === undefined || this.#options.read.continuation !== 'none'
   }
 
-  /** Other downloads are read from their beginning again. */
-  get #canSeek(): boolean {
-    const hasRange = ['offset', 'o', 'length', 'l'].some(option => this.#query.has(option))
-    return requestPathOf(this.#target) === '/api/v0/cat' && this.#query.get('arg')?.length === 1 && !hasRange
+  /** The holder that has made the last progress may only have lost its connection, so it gets another chance after the others. */
+  #sourcesInOrder(): Source[] {
+    if (!this.#mayChangeSource) return []
+    const isCurrent = (holder: PeerId): boolean => holder === this.#current
+    return [...this.#holders.filter(holder => !isCurrent(holder)), ...this.#holders.filter(isCurrent), ownKubo]
   }
 
-  /** Another version of Kubo might lay out an archive in another way, and the client must not get parts of both. */
-  #repeatsTail(bytes: Buffer, position: number): boolean {
-    const tailStart = this.#sentBytes - this.#tail.length
-    for (let at = Math.max(position, tailStart); at < Math.min(position + bytes.length, this.#sentBytes); at++) {
-      const inRecord = at % tarTime.recordBytes
-      const mayDiffer = inRecord >= tarTime.from && inRecord < tarTime.to
-      if (!mayDiffer && bytes[at - position] !== this.#tail[at - tailStart]) return false
-    }
-    return true
+  #ask(source: Source): void {
+    const { target, read, timeout } = this.#options
+    const from = this.#position
+    const seeks = read.continuation === 'offset'
+    const ownTarget = timeout.appliedTo(seeks && from.bytes > 0 ? withOffset(target, from.bytes) : target)
+    const onActivity = (): void => void (this.#activeAtMs = performance.now())
+    const ask = (signal: AbortSignal): Promise<MemberResponse | undefined> => this.#parts.ask(source, ownTarget, signal)
+    this.#calls.set(source, {
+      attempt: new ReadAttempt({ ask, from, seeks, isTar: read.continuation === 'entries', onActivity }),
+      next: undefined
+    })
+    onActivity()
   }
+
+  #endCall(source: Source): void {
+    this.#calls.get(source)?.attempt[Symbol.dispose]()
+    this.#calls.delete(source)
+  }
+
+  #endCalls(): void {
+    for (const source of this.#calls.keys()) this.#endCall(source)
+  }
+}
+
+function withOffset(target: string, bytes: number): string {
+  const { path, query } = splitTarget(target)
+  return `${path}?${changedQuery(query, [], [['offset', String(bytes)]])}`
 }

@@ -4,22 +4,28 @@
  */
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
+import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Gate } from '../access/gate.ts'
 import type { Ports } from '../access/origins.ts'
 import { CommandAnswer } from '../commands/command-answer.ts'
 import type { CommandRunner } from '../commands/command-runner.ts'
 import type { MemberRelay } from '../failover/member-relay.ts'
+import type { MemberResponse } from '../failover/member-response.ts'
 import { relayableCall } from '../failover/relayed-request.ts'
 import type { FinalDecision, Serve } from '../http/connection.ts'
 import { type RequestHead, withTarget } from '../http/head.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
+import type { Upstream } from '../http/upstream.ts'
 import { type ContentRead, offlineOptions } from './content-read.ts'
-import { type Ask, HolderRead } from './holder-read.ts'
+import { HolderRead, ownKubo, type Source } from './holder-read.ts'
+import { askOwnKubo } from './own-kubo.ts'
+import { ReadTimeout } from './read-timeout.ts'
 
 interface ReadRouterParts {
   readonly cluster: Pick<FailoverApi, 'hasCopies' | 'holdersForRead' | 'admitRead'>
   readonly relay: Pick<MemberRelay, 'askHolder'>
+  readonly upstream: Pick<Upstream, 'connect' | 'host'>
 }
 
 /** A client that has passed the proxy's own checks. */
@@ -58,16 +64,26 @@ export class ReadRouter {
   }
 
   async #askHolders(head: RequestHead, read: ContentRead, client: ReadClient): Promise<Serve | undefined> {
-    const { cluster, relay } = this.#parts
+    const { cluster, relay, upstream } = this.#parts
     if (client.isMember || !read.isForAnyKubo || relayableCall(head) === undefined) return undefined
-    const holders = await cluster.holdersForRead(read.paths, client)
+    const timeout = new ReadTimeout(read.timeoutMs)
+    const findHolders = async (signal: AbortSignal): Promise<readonly PeerId[]> => {
+      using limit = new AbortScope([signal], { ms: timeout.silenceMs })
+      return await cluster.holdersForRead(read.paths, { canBeContinued: read.continuation !== 'none', signal: limit.signal })
+    }
+    const holders = await findHolders(client.signal)
     const access = holders.length > 0 ? await accessOf(head, read, client) : undefined
     // This Kubo refuses such a client itself, in its own words.
     if (access === undefined || access.refusal !== null) return undefined
-    const { address, hasToken } = client
-    const ask: Ask = (holder, target, limits) => relay.askHolder(holder, withTarget(head, target), { address, hasToken, ...limits })
-    const findHolders = (signal: AbortSignal): Promise<readonly PeerId[]> => cluster.holdersForRead(read.paths, { signal })
-    return new HolderRead({ ask, findHolders }, { holders, target: head.target }).begin(access.cors, client.signal)
+    const { address, hasToken, runner, ports } = client
+    const ask = async (source: Source, target: string, signal: AbortSignal): Promise<MemberResponse | undefined> => {
+      if (source !== ownKubo) return relay.askHolder(source, withTarget(head, target), { address, hasToken, signal })
+      const permit = await cluster.admitRead(read.paths, read)
+      // A full Kubo would only report the first block that it lacks, and that must not end the wait for a holder.
+      if (permit?.mustBeOffline) return void permit[Symbol.dispose]()
+      return askOwnKubo(upstream, { passedHead: runner.pass(head, ports).head, target, permit, signal })
+    }
+    return new HolderRead({ ask, findHolders }, { holders, target: head.target, read, timeout, cors: access.cors }).begin(client.signal)
   }
 }
 

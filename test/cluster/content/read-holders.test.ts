@@ -23,6 +23,7 @@ function open({ readsFromHolders = true, ...parts }: Partial<ReadHoldersParts> &
       pinset: { get: async cid => (cid === pin ? ({} as Pin) : undefined) },
       reads: { hasReached: async threshold => reached.includes(threshold) },
       blocks: { presenceOf: async () => 'absent' },
+      hashesOnRead: () => true,
       clock,
       ...parts
     },
@@ -62,6 +63,17 @@ test('near holders come first, and the pins of distant ones are cached while the
   holders.recordAnswer(b, 5)
   answerSlowly(a, 1)
   assert.deepEqual(await of(pin), [b, a])
+})
+
+test('until this member is nearly full, only holders that hash on read answer, and only what another Kubo can continue', async () => {
+  const { of, holders, reached } = open({ hashesOnRead: member => member === b })
+  const compressed = () => holders.of([pin], { canBeContinued: false })
+  reached.push('crowded', 'short')
+  assert.deepEqual([await of(pin), await compressed()], [[b], []])
+  assert.deepEqual(await open({ hashesOnRead: () => false }).of(pin), [])
+  reached.push('nearly full')
+  assert.deepEqual(await of(pin), [b, a])
+  assert.deepEqual(await compressed(), [b, a])
 })
 
 test('this Kubo answers what is denied, what it has itself, and whatever is unknown', async () => {

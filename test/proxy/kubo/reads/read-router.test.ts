@@ -4,10 +4,11 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtempDisposable } from 'node:fs/promises'
+import { request } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { text } from 'node:stream/consumers'
+import { buffer, text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
 import { refused } from '../../../../src/errors.ts'
@@ -45,13 +46,23 @@ interface Download {
   readonly end?: 'whole' | 'cut' | 'silence' | 'error'
 }
 
-async function readFrom(path: string, ...scripts: readonly Scripted[]): Promise<{ body: Buffer; asked: readonly string[] }> {
+const silent: Scripted = () => {}
+
+function readFrom(path: string, ...scripts: readonly Scripted[]) {
+  return readWith({ own: answers('own') }, path, ...scripts)
+}
+
+/** @param here.own answers for the Kubo behind the proxy */
+async function readWith({ own, ...overrides }: { own: Scripted } & Partial<FailoverApi>, path: string, ...scripts: readonly Scripted[]) {
   await using held = new AsyncDisposableStack()
-  const start = async (script: Scripted) => held.use(await ScriptedKubo.start({ cat: script, get: script }))
+  const start = async (script: Scripted) => held.use(await ScriptedKubo.start({ cat: script, get: script, ls: script }))
   const holders = await Promise.all(scripts.map(start))
-  const proxy = held.use(await open(await start(answers('own')), clusterOf(...holders)))
+  const kubo = await start(own)
+  const proxy = held.use(await open(kubo, { ...clusterOf(...holders), ...overrides }))
   const response = await fetch(`${proxy.url}/api/v0/${path}`, { method: 'POST' })
-  return { body: Buffer.from(await response.arrayBuffer()), asked: holders.flatMap(({ calls }) => calls) }
+  const body = Buffer.from(await response.arrayBuffer())
+  const asked = [...holders, kubo].flatMap(({ calls }) => calls.filter(call => /^(cat|get|ls)\?/.test(call)))
+  return { body, asked }
 }
 
 test('a holder answers reads of content, and this Kubo the calls that mean it', async () => {
@@ -112,13 +123,63 @@ test("this Kubo's access rules apply to a read that a holder would answer", asyn
   assert.equal((await read('Bearer ann')).text, 'secret: undefined')
 })
 
-test('this Kubo answers if no holder takes the call, and the error of one holder is checked at one more', async () => {
-  const read = async (path: string, ...scripts: Scripted[]) => String((await readFrom(path, ...scripts)).body)
-  assert.equal(await read('cat?arg=x', answers('', 502), answers('', 403)), 'own')
-  assert.equal(await read('cat?arg=x', () => {}, answers('awake')), 'awake')
-  assert.equal(await read('cat?arg=x', answers('bad block', 500), answers('good')), 'good')
-  assert.equal(await read('cat?arg=x', answers('first', 500), answers('second', 500), answers('third')), 'second')
-  assert.equal(await read('cat?arg=x&timeout=1s', answers('too late', 500), answers('good')), 'too late')
+test('this Kubo answers if no holder takes the call, and an error stands only if two holders or this Kubo give it', async () => {
+  const read = async (...scripts: Scripted[]) => String((await readFrom('cat?arg=x', ...scripts)).body)
+  assert.equal(await read(answers('', 502), answers('', 403)), 'own')
+  assert.equal(await read(answers('bad block', 500), answers('good')), 'good')
+  assert.equal(await read(answers('no link', 500), answers('no link', 500), answers('third')), 'no link')
+  assert.equal(await read(answers('bad block', 500), answers('another', 500)), 'own')
+  assert.equal(String((await readWith({ own: answers('own error', 500) }, 'cat?arg=x', answers('bad block', 500))).body), 'own error')
+})
+
+test("a holder's error ends the wait of this Kubo, which may be for a block that no Kubo has", async () => {
+  assert.equal(String((await readWith({ own: silent }, 'cat?arg=x&timeout=4s', answers('bad block', 500))).body), 'bad block')
+})
+
+test('a silent holder gets rivals, but may still answer, also beside a Kubo that is full', async () => {
+  const path = 'ls?arg=x&timeout=2s'
+  const slow: Scripted = (_, response) => void setTimeout(() => response.end('slow'), 1_200)
+  assert.equal(String((await readFrom(path, silent, answers('awake'))).body), 'awake')
+  assert.equal(String((await readFrom(path, silent)).body), 'own')
+  assert.equal(String((await readWith({ own: silent }, path, slow)).body), 'slow')
+  const admitRead = async () => ({ mustBeOffline: true, signal: new AbortController().signal, [Symbol.dispose]() {} })
+  assert.equal(String((await readWith({ own: answers('not found locally', 500), admitRead }, path, slow)).body), 'slow')
+})
+
+test("the client's timeout counts once for all Kubos, before and after the first byte", async () => {
+  const { body, asked } = await readWith({ own: silent }, 'cat?arg=x&timeout=1s', silent)
+  assert.match(String(body), /"Message":"context deadline exceeded"/)
+  const [atHolder = 0, here = 0] = asked.map(call => Number(/timeout=(\d+)ms$/.exec(call)?.[1]))
+  assert.ok(atHolder <= 1_000 && here > 0 && here <= atHolder - 250, String(asked))
+
+  await using holder = await ScriptedKubo.start({ cat: download({ cutAt: 1_000, end: 'silence' }) })
+  await using kubo = await ScriptedKubo.start({ cat: silent })
+  await using proxy = await open(kubo, clusterOf(holder))
+  const [response] = await once(request(`${proxy.url}/api/v0/cat?arg=x&timeout=1s`, { method: 'POST' }).end(), 'response')
+  assert.ok((await buffer(response)).equals(file.subarray(0, 1_000)))
+  assert.equal(response.trailers['x-stream-error'], 'context deadline exceeded')
+})
+
+test('this Kubo continues a download that no holder does, with a permit, and a holder takes over when that ends', async () => {
+  let [calls, permits] = [0, 0]
+  const stop = new AbortController()
+  const admitRead = async () => {
+    permits++
+    return { mustBeOffline: false, signal: stop.signal, [Symbol.dispose]: () => void permits-- }
+  }
+  const refuses = answers('', 502)
+  const scripts = [download({ cutAt: 1_000, end: 'cut' }), refuses, download()]
+  const holder: Scripted = (...args) => (scripts[calls++] ?? refuses)(...args)
+  const own: Scripted = (...args) => {
+    void download({ cutAt: 2_000, end: 'silence' })(...args)
+    setTimeout(() => stop.abort(refused('it is full')), 100)
+  }
+
+  const { body, asked } = await readWith({ own, admitRead }, 'cat?arg=x', holder)
+
+  assert.ok(body.equals(file))
+  assert.deepEqual(asked, ['cat?arg=x', 'cat?arg=x&offset=1000', 'cat?arg=x&offset=2000', 'cat?arg=x&offset=1000'])
+  assert.equal(permits, 0)
 })
 
 for (const end of ['cut', 'silence', 'error'] as const)
@@ -133,7 +194,7 @@ test('a holder that was not ready when a download began continues it, also if it
   const diesMidway: Scripted = (...args) => (calls++ === 0 ? download({ cutAt: 1_000, end: 'cut' }) : answers('', 502))(...args)
   await using dying = await ScriptedKubo.start({ cat: diesMidway })
   await using late = await ScriptedKubo.start({ cat: (...args) => (lookups > 2 ? download() : answers('', 502))(...args) })
-  await using kubo = await ScriptedKubo.start()
+  await using kubo = await ScriptedKubo.start({ cat: (_, response) => void response.destroy() })
   const holdersForRead = () => clusterOf(lookups++ === 0 ? dying : late).holdersForRead([], {})
   await using proxy = await open(kubo, { ...clusterOf(dying, late), holdersForRead })
 
@@ -142,16 +203,36 @@ test('a holder that was not ready when a download began continues it, also if it
   assert.ok(file.equals(await response.bytes()))
 })
 
-test('an archive is continued only by one that differs in nothing but its times', async () => {
+test('an answer without an offset is continued only by one that begins with all the same bytes', async () => {
   const changedAt = (at: number) => Buffer.from(file).fill((file[at] ?? 0) ^ 1, at, at + 1)
-  const first = download({ cutAt: 1_000, end: 'cut' })
-  assert.ok((await readFrom('get?arg=x', first, download({ body: changedAt(512 + 140) }))).body.equals(file))
-  await assert.rejects(readFrom('get?arg=x', first, download({ body: changedAt(999) })))
-  await assert.rejects(readFrom('get?arg=x', first, download({ cutAt: 500 })))
+  const read = (second: Download) => {
+    let calls = 0
+    const first: Scripted = (...args) => (calls++ === 0 ? download({ cutAt: 40_000, end: 'cut' }) : answers('', 502))(...args)
+    return readWith({ own: answers('failed', 500) }, 'cat?arg=x&length=99999', first, download(second))
+  }
+  assert.ok((await read({})).body.equals(file))
+  for (const second of [{ body: changedAt(0) }, { body: changedAt(39_999) }, { cutAt: 500 }]) await assert.rejects(read(second))
 })
 
-test("a holder's error never becomes a part of a download", async () => {
-  await assert.rejects(readFrom('cat?arg=x&timeout=9s', download({ cutAt: 1_000, end: 'cut' }), answers('failed', 500)))
+test('a compressed archive and a streamed list are never continued, and the search for holders is told so', async () => {
+  for (const path of ['get?arg=x&compress', 'get?arg=x&C=true', 'ls?arg=x&stream=true']) {
+    await using first = await ScriptedKubo.start({ [path.replace(/\?.*/, '')]: download({ cutAt: 1_000, end: 'cut' }) })
+    await using second = await ScriptedKubo.start()
+    await using kubo = await ScriptedKubo.start()
+    const failover = clusterOf(first, second)
+    const holdersForRead: FailoverApi['holdersForRead'] = async (paths, options) =>
+      options.canBeContinued === false ? failover.holdersForRead(paths, options) : []
+    await using proxy = await open(kubo, { ...failover, holdersForRead })
+    await assert.rejects(call(proxy, path))
+    assert.deepEqual([first.calls, second.calls], [[path], []])
+  }
+})
+
+test('an error never becomes a part of a download', async () => {
+  let calls = 0
+  const failed = answers('failed', 500)
+  const first: Scripted = (...args) => (calls++ === 0 ? download({ cutAt: 1_000, end: 'cut' }) : failed)(...args)
+  await assert.rejects(readWith({ own: failed }, 'cat?arg=x', first, failed))
 })
 
 test('a full Kubo gets a read with "offline", or not at all', async () => {
