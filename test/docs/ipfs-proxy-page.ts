@@ -99,6 +99,10 @@ export function ipfsProxyPage(): string {
           'This Kubo, which keeps the blocks until its next garbage collection. With less than 40 % of its usable space left, a member that has the CID.'
         ],
         [
+          'the same if no holder’s Kubo is known to have `Datastore.HashOnRead`; `get --compress` and `ls --stream`',
+          'This Kubo, because it hashes what it fetches, and its answer does not depend on one holder. Once it is [nearly full](peers.md#disk-space), a holder.'
+        ],
+        [
           '`refs`, `block/stat` and `files`; a read with `offline`, `local-only`, an unknown option, arguments in the body, or a name from outside the cluster',
           'Always this Kubo. So `refs -r` fetches content into it, and `block/stat --offline` shows whether it has a block.'
         ]
@@ -107,8 +111,11 @@ export function ipfsProxyPage(): string {
     [
       '- **Rights.** The Kubo behind the proxy checks the client, and its denylist is asked for the path. Only the holder’s denylist is asked for blocks below that path,',
       '  so give every member the same list. The `flotilla.kubo_authorization` of the holder must allow the command, or the next holder is asked.',
-      '- **Failures.** If a holder fails during a download, or sends nothing for five seconds, another continues at the same byte. Lists, such as that of `ls --stream`,',
-      '  and `get --compress` break off instead.',
+      '- **Failures.** If a holder fails, or sends nothing for five seconds, the other holders are asked, and then this Kubo. The first that answers continues at the same byte.',
+      '  `cat` without `offset` and `length` asks for the rest. Other reads begin again, and skip what the client has if it is the same; in the archive of `get`, the times may differ.',
+      '  `get --compress` and `ls --stream` are never continued, so they break off.',
+      '- **`timeout`** counts once for all Kubos that are asked. With less than 20 s, the next is asked after a quarter of it.',
+      '- **Errors.** An error of a holder may be that of its copy. The client gets it if a second holder has the same before the first byte, or if no other Kubo goes on.',
       '- The headers are those of the holder’s Kubo, except those for CORS.'
     ].join('\n'),
     [

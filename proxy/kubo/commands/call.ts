@@ -124,3 +124,6 @@ function cidBaseOf(base: string | undefined, isUpgrade: boolean): string | null 
   if (base !== undefined && base !== '') return (base === 'base58btc' || base === 'z') && !isUpgrade ? null : base
   return isUpgrade ? 'base32' : null
 }
+
+/** Kubo's message when a `timeout` is over. */
+export const deadlineExceeded = 'context deadline exceeded'

@@ -5,19 +5,20 @@ import type { LeaseApi } from '../../../src/api/leases.ts'
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { rootCidOf } from '../../../src/api/read-permits.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
-import { deadline } from '../../../src/runtime/lifetime.ts'
+import { AbortScope, deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../../src/runtime/rate-limited-line.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { reverseProxyOf } from '../../http/reverse-proxy.ts'
 import { type Gate, isCors } from '../access/gate.ts'
 import type { Ports } from '../access/origins.ts'
+import { deadlineExceeded, timeoutOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import type { ProxyWaitLevel } from '../commands/context.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import type { Header, ResponseWriter } from '../http/response-writer.ts'
-import { changedQuery, splitTarget } from '../http/target.ts'
+import { changedQuery, readQuery, splitTarget } from '../http/target.ts'
 import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { NamedCids } from '../leases/named-cids.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
@@ -63,6 +64,8 @@ interface MemberRequest extends Pick<FailoverClient, 'canWait'> {
 const memberFailures: readonly number[] = [403, 502, otherLayoutStatus]
 /** How long the end of an upload's answer waits until this peer knows its pins. */
 const barrierMs = 2_000
+/** How long a member may take beyond a client's `timeout`, at which its Kubo ends the call by itself unless it is frozen. */
+const timeoutGraceMs = 1_000
 const notTaken = new ClusterError({ code: 'kubo_unreachable' }, 'the holder has not taken the call')
 
 export class MemberRelay implements Disposable {
@@ -107,7 +110,8 @@ export class MemberRelay implements Disposable {
     if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
     const members = call.isUpload ? cluster.membersForUpload() : await cluster.membersForRead(call.cid, { signal })
     if (members.length === 0) throw outage
-    using answer = await this.#askInTurn(members, this.#requestOf(exchange, call, client), outage)
+    using limit = new AbortScope([signal], { ms: call.isUpload ? null : readLimitMsOf(head), reason: () => new Error(deadlineExceeded) })
+    using answer = await this.#askInTurn(members, { ...this.#requestOf(exchange, call, client), signal: limit.signal }, outage)
     beginResponse(response, await answer.head(), cors)
     const uploaded = call.isUpload ? new NamedCids(cid => uploads.onUploaded(cid)) : undefined
     for await (const bytes of answer.content()) {
@@ -192,6 +196,11 @@ export class MemberRelay implements Disposable {
     const keep = isForHolder ? () => this.#connections.keep(member, connection) : undefined
     return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), keep, signal })
   }
+}
+
+function readLimitMsOf({ target }: RequestHead): number | null {
+  const timeoutMs = timeoutOf(readQuery(splitTarget(target).query).get('timeout')?.[0])
+  return typeof timeoutMs === 'number' ? timeoutMs + timeoutGraceMs : null
 }
 
 /** The `ipfs` program repeats its secret in the query. */

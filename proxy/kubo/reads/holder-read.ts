@@ -5,6 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { PeerId } from '../../../src/types.ts'
+import { deadlineExceeded } from '../commands/call.ts'
 import { CommandAnswer } from '../commands/command-answer.ts'
 import { beginResponse, endResponse } from '../failover/member-relay.ts'
 import type { MemberResponse } from '../failover/member-response.ts'
@@ -55,8 +56,6 @@ type Outcome = Progress | KuboFailure | { readonly kind: 'timeout' } | undefined
 
 /** A holder whose Kubo has just restarted is unknown or refuses for a moment, so a download without any source looks for one this often. */
 const search = { times: 10, pauseMs: 500 } as const
-/** Kubo's message. */
-const deadlineExceeded = 'context deadline exceeded'
 
 export class HolderRead {
   readonly #parts: HolderReadParts
@@ -143,9 +142,10 @@ export class HolderRead {
   }
 
   #goOnWith(source: Source, progress: Progress): Progress {
-    for (const [other, call] of this.#calls) {
-      if (other !== source) this.#endCall(other)
-      else [call.next, this.#position] = [undefined, call.attempt.position]
+    for (const other of this.#calls.keys()) if (other !== source) this.#endCall(other)
+    for (const call of this.#calls.values()) {
+      call.next = undefined
+      this.#position = call.attempt.position
     }
     this.#current = source
     return progress

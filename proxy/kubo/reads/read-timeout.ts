@@ -1,7 +1,7 @@
 /** A client's `timeout`, which counts once for the search for holders and for all Kubos that are asked. */
 import { changedQuery, splitTarget } from '../http/target.ts'
 
-/** A source that sends nothing for this time gets a rival. Its Kubo may be frozen, or wait for a bad block. */
+/** If a source sends nothing for this time, another is asked too. Its Kubo may be frozen, or wait for a bad block. */
 const silenceMsMax = 5_000
 /** A short `timeout` must leave time for several sources. */
 const silenceShare = 1 / 4

@@ -42,6 +42,18 @@ test("a member gets no secret of the proxy, and only calls that the client and t
   assert.match((await call(proxy, 'add', { headers, body: new FormData() })).text, /has not shown its Import settings/)
 })
 
+test('while Kubo is down, a read ends at its timeout although the member says nothing', async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-profile-'))
+  await using kubo = await ScriptedKubo.start()
+  await using frozen = await ScriptedKubo.start({ cat: () => {} })
+  const profileFile = join(folder.path, 'profile')
+  await using proxy = await open(kubo, { ...clusterOf(frozen), holdersForRead: async () => [] }, { profileFile })
+  await until('the settings are known', () => existsSync(profileFile))
+  await kubo[Symbol.asyncDispose]()
+  const { status, text } = await call(proxy, 'cat?arg=x&timeout=10ms')
+  assert.deepEqual([status, JSON.parse(text).Message, frozen.calls], [500, 'context deadline exceeded', ['cat?arg=x&timeout=10ms']])
+})
+
 test('a member takes no call that is about its node', async () => {
   await using kubo = await ScriptedKubo.start({ cat: says('content') })
   const served = Promise.withResolvers<(connection: Duplex) => void>()

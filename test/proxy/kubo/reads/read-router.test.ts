@@ -136,7 +136,7 @@ test("a holder's error ends the wait of this Kubo, which may be for a block that
   assert.equal(String((await readWith({ own: silent }, 'cat?arg=x&timeout=4s', answers('bad block', 500))).body), 'bad block')
 })
 
-test('a silent holder gets rivals, but may still answer, also beside a Kubo that is full', async () => {
+test('others are asked beside a silent holder, which may still answer, also if this Kubo is full', async () => {
   const path = 'ls?arg=x&timeout=2s'
   const slow: Scripted = (_, response) => void setTimeout(() => response.end('slow'), 1_200)
   assert.equal(String((await readFrom(path, silent, answers('awake'))).body), 'awake')
