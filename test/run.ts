@@ -12,7 +12,7 @@ import { groupedTestFile, runChecks, testFile } from './support/checks.ts'
 import { reportCoverage } from './support/coverage.ts'
 import { inShard, readRunOptions, usage } from './support/run-options.ts'
 import { processesOf } from './support/test-groups.ts'
-import { allTestFiles, clockFor, needsOwnProcess, runsDaemons, sourceOf } from './support/test-kinds.ts'
+import { allTestFiles, clockFor, isExclusive, needsOwnProcess, runsDaemons, sourceOf } from './support/test-kinds.ts'
 import { branchFiles, budgetRemarks, budgets, quickFiles, relatedFiles, smokeTest } from './support/test-selection.ts'
 import { readTimes, recordTimes } from './support/test-times.ts'
 
@@ -98,15 +98,22 @@ function chooseFiles(): string[] {
 function testChecks(): Check[] {
   const buildsOf = (file: string) => programs.filter(({ usedBy }) => usedBy.test(sourceOf(file))).map(({ name }) => `build of ${name}`)
   const runsAlone = (file: string) => flags['own-processes'] || needsOwnProcess(file)
-  const kindOf = (file: string) => (runsAlone(file) ? file : [runsDaemons(file), clockFor(file), related.has(file), buildsOf(file)].join())
+  const kindOf = (file: string) =>
+    runsAlone(file) ? file : [phaseOf(file), runsDaemons(file), clockFor(file), related.has(file), buildsOf(file)].join()
   const processes = processesOf(files, { times, kindOf, isFirst: file => related.has(file), keepsTogether: patterns.length > 0 })
   return processes.flatMap((group, number) =>
     group.map((file): Check => {
       const variables = { TEST_CLOCK: process.env.TEST_CLOCK ?? clockFor(file), ...(kubo && runsDaemons(file) && { KUBO_BIN: kubo }) }
       const check = runsAlone(file) ? testFile(file, variables) : groupedTestFile(file, `process ${number}`)
-      return { ...check, variables, after: buildsOf(file), phase: runsDaemons(file) && !isQuick ? 'spare' : 'busy' }
+      return { ...check, variables, after: buildsOf(file), phase: phaseOf(file) }
     })
   )
+}
+
+/** The smoke test of a quick run is too short to be worth a lower priority of all other tests. */
+function phaseOf(file: string): NonNullable<Check['phase']> {
+  if (isExclusive(file)) return 'exclusive'
+  return runsDaemons(file) && !isQuick ? 'spare' : 'busy'
 }
 
 /** The Kubo of this machine, or else a download, as for `npm start`. The longer runs compile one instead, and fail without one. */

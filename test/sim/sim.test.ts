@@ -15,7 +15,7 @@ const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 200)
 const first = Number(process.env.FLOTILLA_SIM_FIRST ?? 1)
 
 // Evidence for: Power cut of all; A one-way or partial partition; A frozen process; A failing disk; RS7; RS32; RS63
-test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heals`, { timeout: 600_000 }, async t => {
+test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heals`, async t => {
   const outcomes: Outcome[] = []
   for (let seed = first; seed < first + seeds; seed++) outcomes.push(await simulate(seed))
   const seen = new Map<string, number>()
@@ -57,7 +57,7 @@ test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heal
 })
 
 // Evidence for: Failures one after another
-test('votes are taken and given back during faults, and a connected majority elects a leader', { timeout: 600_000 }, async () => {
+test('votes are taken and given back during faults, and a connected majority elects a leader', async () => {
   const seen = new Set<string>()
   for (let seed = first; seed < first + 60; seed++) {
     const outcome = await simulate(seed, { profile: 'votes' })

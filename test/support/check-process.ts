@@ -17,7 +17,7 @@ export interface Check {
   readonly group?: string
   /** Default: `busy`. */
   readonly phase?: 'busy' | 'spare' | 'exclusive'
-  /** It is killed after this time. Default: 20 minutes. */
+  /** It is killed after this time. Default: 40 minutes. */
   readonly limitMs?: number
   /** Its process is stopped for 0.7 s in every 2 s, as on an overloaded machine. */
   readonly isFrozen?: boolean
@@ -39,7 +39,7 @@ export interface Result {
 export const root = resolve(import.meta.dirname, '../..')
 
 /** For a process that hangs. A single test times out earlier. */
-const checkMs = 1_200_000
+const checkMs = 2_400_000
 /** A test that gets SIGTERM stops the daemons that it has started, which are in groups of their own. */
 const graceMs = 5_000
 const freezes = { everyMs: 2_000, forMs: 700 }

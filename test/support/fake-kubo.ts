@@ -125,6 +125,8 @@ export class FakeKubo implements AsyncDisposable {
   /** Listens, on the same port as before if there was one. */
   async start(): Promise<void> {
     const server = createServer((request, response) => void this.answer(request.url ?? '', socketReply(response)))
+    // As in Kubo, an idle connection stays open. Node.js would end it on real time, which a peer takes for a restart of its Kubo.
+    server.keepAliveTimeout = 0
     server.on('connection', socket => {
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))

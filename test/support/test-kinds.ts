@@ -1,4 +1,4 @@
-/** What a test file needs: real daemons, real time, or a process of its own. A file says so by its place, or by a comment. */
+/** What a test file needs: real daemons, real time, a process of its own, or the whole machine. A file says so by its place, or by a comment. */
 import { globSync, readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { root } from './check-process.ts'
@@ -44,6 +44,11 @@ export function clockFor(file: string): 'real' | 'virtual' {
 /** Such a file also gets a new process for each peer. One that measures the heap or changes how modules are loaded needs no comment. */
 export function needsOwnProcess(file: string): boolean {
   return /^\/\/ Own process: \S|\b(memoryUsage|registerHooks)\b/m.test(sourceOf(file))
+}
+
+/** Such a file runs at the end, with nothing beside it. */
+export function isExclusive(file: string): boolean {
+  return /^\/\/ Exclusive: \S/m.test(sourceOf(file))
 }
 
 /** The folders and files whose changes a file with daemons is meant to test, as its line `// Covers: PATH, PATH` names them. */

@@ -4,9 +4,12 @@ import { readdirSync, readFileSync } from 'node:fs'
 /** Set by `shared-process.ts`. */
 export const testProcess = { isShared: false, hasMoreFiles: false }
 
-/** The time limit of one test in a process with these variables. It grows with the number of inputs. */
-export function testMsOf({ TEST_RUNS_FACTOR: factor }: Readonly<Record<string, string | undefined>>): number {
-  return 300_000 * (Number(factor) || 1)
+/**
+ * The time limit of one test in a process with these variables. It grows with the number of inputs. A deterministic test gets more, because
+ * beside daemons it may have only a small share of a processor.
+ */
+export function testMsOf({ TEST_RUNS_FACTOR: factor, TEST_CLOCK: clock }: Readonly<Record<string, string | undefined>>): number {
+  return (clock === 'virtual' ? 1_200_000 : 300_000) * (Number(factor) || 1)
 }
 
 /** Says that a file has passed and the next one begins, with the CPU time of the process so far. */

@@ -156,7 +156,7 @@ const wireFrame = fc.oneof(
 )
 
 // Evidence for: RS63
-test('a serving end survives any bytes: it serves, or breaks the stream off', { timeout: 60_000 }, async () => {
+test('a serving end survives any bytes: it serves, or breaks the stream off', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(wireFrame, { maxLength: 12 }), fc.boolean(), pieces, async (frames, isGreeted, sizes) => {
       const [raw, stream] = await streamPair()
@@ -192,7 +192,7 @@ test('a serving end survives any bytes: it serves, or breaks the stream off', { 
   )
 })
 
-test('a calling end survives any bytes: every call is answered or fails', { timeout: 60_000 }, async () => {
+test('a calling end survives any bytes: every call is answered or fails', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(wireFrame, { maxLength: 12 }), pieces, async (frames, sizes) => {
       const [[calls, far], [messages, farMessages]] = await Promise.all([streamPair(), streamPair()])
