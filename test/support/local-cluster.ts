@@ -132,11 +132,13 @@ export class LocalCluster implements AsyncDisposable {
     process.kill(await this.pidOf(number), signal)
   }
 
-  /** Sends SIGTERM to a peer, and waits until its process has ended. */
+  /** Sends SIGTERM to a peer, and waits until it has ended. */
   async terminate(number: number): Promise<void> {
     const pid = await this.pidOf(number)
+    // The process of a restarted peer may go on after it, to run another.
+    const restarted = this.#restarted.find(daemon => daemon.isRunning && daemon.pid === pid)
     process.kill(pid, 'SIGTERM')
-    await until(`peer ${number} ends`, () => !isRunning(pid))
+    await until(`peer ${number} ends`, () => !(restarted?.isRunning ?? isRunning(pid)))
   }
 
   /** The log of a peer as `up` has started it. */
