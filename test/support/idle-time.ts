@@ -66,12 +66,17 @@ export function useIdleTime(): void {
     before: id => void jobs.delete(id),
     trackPromises: false
   }).enable()
-  resetWallClock()
+  resetIdleTime()
   beginStep()
 }
 
-/** Sets `Date` to the real time, behind which it falls while the process is busy. */
-export function resetWallClock(): void {
+/**
+ * Call it between two test files. It sets `Date` to the real time, behind which it falls while the process is busy. It also forgets the
+ * jobs that seem unfinished: `scryptSync` begins one that never calls back, and time would stand still for all later files.
+ */
+export function resetIdleTime(): void {
+  jobs.clear()
+  outsideJobs.clear()
   wallOffsetMs = real.wallMs() - nowMs
 }
 

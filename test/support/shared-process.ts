@@ -7,7 +7,7 @@ import { run } from 'node:test'
 import { spec } from 'node:test/reporters'
 import { setImmediate as nextTask } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { resetWallClock } from './idle-time.ts'
+import { resetIdleTime } from './idle-time.ts'
 import { releasePorts } from './ports.ts'
 import { cpuSecondsOfTree, nextFileLine, testMsOf, testProcess } from './test-process.ts'
 
@@ -21,7 +21,7 @@ for (const [index, file] of files.entries()) {
   await runFile(file)
   if (process.exitCode) break
   restoreVariables()
-  resetWallClock()
+  resetIdleTime()
   releasePorts()
   // A file ends at `beforeExit`, which comes again only if the event loop has had new work.
   await nextTask()
