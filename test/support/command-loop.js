@@ -1,15 +1,16 @@
 /** The program of a `CommandProcess`. Written in JavaScript, because loading the type stripper takes longer than many commands. */
 import { Readable } from 'node:stream'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 
-const bin = new URL('../../cli/bin.js', import.meta.url)
+const ownBin = new URL('../../cli/bin.js', import.meta.url)
 const [endMarker] = process.argv.slice(2)
 const ownStdin = Object.getOwnPropertyDescriptor(process, 'stdin')
 /** The exit code of Node.js for a program that waits for a promise which nothing can settle. */
 const unsettledCode = 13
 let main
 
-process.on('message', async ({ words, env, stdin, cwd }) => {
+process.on('message', async ({ words, env, stdin, cwd, program }) => {
+  const bin = program === undefined ? ownBin : pathToFileURL(program)
   process.chdir(cwd)
   for (const name of Object.keys(process.env)) delete process.env[name]
   Object.assign(process.env, env)

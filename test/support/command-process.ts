@@ -11,6 +11,8 @@ interface Call {
   /** Without it, stdin is a pipe that stays open. */
   readonly stdin?: string
   readonly cwd?: string
+  /** The path of another `bin.js`, such as that of a release. */
+  readonly program?: string
 }
 
 export interface Outcome {
@@ -35,7 +37,8 @@ process.on('beforeExit', () => {
 
 /** Runs a command in an idle process, or in a new one: calls that overlap do run at the same time. */
 export async function runInSharedProcess(call: Call): Promise<HostedOutcome> {
-  const one = idle.pop() ?? new CommandProcess()
+  const at = idle.findLastIndex(({ program }) => program === call.program)
+  const one = (at < 0 ? undefined : idle.splice(at, 1)[0]) ?? new CommandProcess(call.program)
   const outcome = await one.run(call)
   if (one.isRunning && idle.length < idleMax) idle.push(one)
   else one.end()
@@ -43,9 +46,14 @@ export async function runInSharedProcess(call: Call): Promise<HostedOutcome> {
 }
 
 class CommandProcess {
+  readonly program: string | undefined
   readonly #child: ChildProcess = killOnExit(
     fork(new URL('command-loop.js', import.meta.url), [endMarker], { env: {}, execArgv: [], silent: true })
   )
+
+  constructor(program: string | undefined) {
+    this.program = program
+  }
 
   get isRunning(): boolean {
     return this.#child.connected && this.#child.exitCode === null && this.#child.signalCode === null
