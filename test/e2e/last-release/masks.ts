@@ -25,6 +25,8 @@ const masks: readonly (readonly [RegExp, string | ((...parts: string[]) => strin
   [/\b[0-9a-f]{28}(?=-base\b)/g, '<entry>'],
   // The ids of requests.
   [/\b[0-9a-f]{16}\b/g, '<id>'],
+  // Connections are listed in no particular order.
+  [/(?<="(?:peers|kubos)":\[)"[^\]]*(?=\])/g, (ids = '') => ids.split(',').sort().join()],
   // The size of Kubo's own files varies by some kilobytes.
   [/("\w*(?:free|fit|spread)_bytes"|"weight"|"room"):(\d+)/g, (_, field, bytes) => `${field}:"<${(Number(bytes) / 1e9).toFixed(1)} GB>"`],
   [/("(?:used|before|after)_bytes"|"RepoSize"):[1-9]\d*/g, '$1:"<bytes>"']
@@ -32,9 +34,9 @@ const masks: readonly (readonly [RegExp, string | ((...parts: string[]) => strin
 
 /** @param own the masks of one step */
 export function masked(text: string, { values, portNames }: Pick<Side, 'values' | 'portNames'>, own: readonly Mask[] = []): string {
-  // Long values come first, because one may contain another. Short ones, such as ports, could be a part of anything.
+  // Long values come first, because one may contain another. Short ones could be a part of anything.
   const named = [...values].filter(([, value]) => value.length > 5).sort(([, one], [, other]) => other.length - one.length)
-  let result = text
+  let result = text.replace(/(?<![\d.])\d+\.\d+\.\d+(?![\d.])/g, found => (found === values.get('version') ? '$version' : found))
   for (const [name, value] of named) result = result.replaceAll(value, () => `$${name}`)
   result = result.replace(/(?<=127\.0\.0\.1:|localhost:|\/tcp\/)\d+/g, port => portNames.get(Number(port)) ?? port)
   for (const [pattern, replacement] of [...own, ...masks])

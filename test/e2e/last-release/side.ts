@@ -3,7 +3,7 @@
  * content. Both sides have the same identities, names and content, and never connect to each other.
  */
 import assert from 'node:assert/strict'
-import { mkdir, mkdtemp, realpath, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, realpath, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { generateKeyPairFromSeed, privateKeyToProtobuf } from '@libp2p/crypto/keys'
@@ -154,19 +154,21 @@ export class Side implements AsyncDisposable {
     const source = this.#kubos[members.length] ?? assert.fail()
     for (const [name, value] of await prepareInputs(this.folder, source)) this.values.set(name, value)
     this.values
+      .set('version', JSON.parse(await readFile(join(this.#program, '../../package.json'), 'utf8')).version)
       .set('folder', this.folder)
       .set('kuboProgram', await kuboProgram())
       .set('upPort', String(this.portOf(members.length, 'rest')))
       .set('closedUrl', `http://127.0.0.1:${this.portOf(members.length + 1, 'rest')}`)
       .set('gatewayUrl', `http://127.0.0.1:${this.portOf(0, 'gateway')}`)
       .set('sourceGatewayUrl', `http://127.0.0.1:${source.gateway}`)
-    for (const number of members) await this.#startMember(number, source)
+    for (const number of members) await this.#startMember(number)
     await this.settled()
   }
 
-  async #startMember(number: number, source: TestKubo): Promise<void> {
+  async #startMember(number: number): Promise<void> {
     const kubo = this.#kubos[number] ?? assert.fail()
-    await kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${source.swarm}/p2p/${source.id}`)
+    // The members would connect their Kubos too, but in the background.
+    for (const other of this.#kubos.slice(number + 1)) await kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${other.swarm}/p2p/${other.id}`)
     const { id, key } = await identityOf(1 + number)
     this.values.set(`peer${number}Id`, id)
     const at = (port: number) => `/ip4/127.0.0.1/tcp/${port}`

@@ -24,7 +24,7 @@ export const monitoring: Chapter = {
       ]
     }),
     unreachable('health metrics'),
-    run('health graph'),
+    run('health graph', { isUnordered: true }),
     unreachable('health graph'),
     rest('GET', '/health'),
     rest('GET', '/health/ready'),
