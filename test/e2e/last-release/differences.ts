@@ -18,6 +18,7 @@ export interface IntendedDifference extends Difference {
 
 /** The objects whose keys are data, so that a further key is a changed value and no new field. */
 const maps = ['metadata', 'tags', 'peer_map', 'copies', 'Keys']
+const longLineLength = 140
 
 export function differencesOf(transcripts: { readonly old: Transcript; readonly new: Transcript }): readonly Difference[] {
   return [...transcripts.old]
@@ -29,13 +30,22 @@ export function differencesOf(transcripts: { readonly old: Transcript; readonly 
 export function complaintsOf(found: readonly Difference[], intended: readonly IntendedDifference[]): readonly string[] {
   const lacks = (list: readonly Difference[]) => (one: Difference) => !list.some(other => textOf(other) === textOf(one))
   return [
-    ...found.filter(lacks(intended)).map(textOf),
+    ...found.filter(lacks(intended)).map(difference => `${textOf(difference)}${hintOf(difference)}`),
     ...intended.filter(lacks(found)).map(difference => `Listed as intended, but does not occur: ${textOf(difference)}`)
   ]
 }
 
 function textOf(difference: Difference): string {
   return [difference.step, ...difference.old.map(line => `  old: ${line}`), ...difference.new.map(line => `  new: ${line}`)].join('\n')
+}
+
+/** Shows where the first two lines part, if they are too long to compare by eye. */
+function hintOf({ old: [old = ''], new: [current = ''] }: Difference): string {
+  if (Math.min(old.length, current.length) < longLineLength) return ''
+  const at = old.split('').findIndex((letter, index) => letter !== current[index])
+  if (at < 0) return ''
+  const around = (line: string) => line.slice(Math.max(0, at - 30), at + 30)
+  return `\n  first at: ${around(old)}\n        is: ${around(current)}`
 }
 
 /** The lines outside the longest common subsequence. */

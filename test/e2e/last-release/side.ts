@@ -168,7 +168,8 @@ export class Side implements AsyncDisposable {
   async #startMember(number: number): Promise<void> {
     const kubo = this.#kubos[number] ?? assert.fail()
     // The members would connect their Kubos too, but in the background.
-    for (const other of this.#kubos.slice(number + 1)) await kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${other.swarm}/p2p/${other.id}`)
+    for (const other of this.#kubos.slice(number + 1))
+      await kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${other.swarm}/p2p/${other.id}`)
     const { id, key } = await identityOf(1 + number)
     this.values.set(`peer${number}Id`, id)
     const at = (port: number) => `/ip4/127.0.0.1/tcp/${port}`

@@ -114,7 +114,7 @@ export const repository: Chapter = {
   steps: [
     rpc('pin/add?arg=$one'),
     // What the earlier chapters have left depends on which Kubo was asked for a block first.
-    run('ipfs gc --yes', { masks: [[/\d+ blocks?/g, '<count> blocks']] }),
+    run('ipfs gc --yes', { isUnordered: true, masks: [[/\d+ blocks?/g, '<count> blocks']] }),
     rpc('repo/stat'),
     rpc('stats/repo?size-only=true'),
     failing(rpc('repo/stat?size-only=perhaps')),

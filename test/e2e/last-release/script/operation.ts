@@ -11,7 +11,10 @@ export const monitoring: Chapter = {
     run('status --json', { awaits: /"problems":\[\].*"tolerance":\{"machines":2/ }),
     run('status', { awaits: /Any 2 machines.*Nothing is wrong/s }),
     ...textAndJson('health', { awaits: /^exit 0/ }),
-    ...['id', 'version', 'peers ls', 'health alerts'].flatMap(line => textAndJson(line)),
+    // The peers are printed as they answer. Each learns in the background that its Kubo is connected to both others.
+    run('peers ls --json', { isUnordered: true, awaits: /("kubos":\["[^"]+","[^"]+"\].*){3}/s }),
+    run('peers ls'),
+    ...['id', 'version', 'health alerts'].flatMap(line => textAndJson(line)),
     ...['status', 'health', 'id', 'version', 'peers ls', 'health alerts'].map(unreachable),
     run('health --alive'),
     failing(run('health --notify')),

@@ -151,6 +151,7 @@ const arrange = () => run('pin add $one --name before --rmin 1 --rmax 2 --meta a
 
 export const importsOverPins: readonly Chapter[] = imports.map(words => ({
   title: `import of ${words}`,
+  // A file without expiry times is refused with `--replace-all`.
   steps: [arrange(), run(`state import ${words}`, { fails: words === 'names.ndjson --replace-all' })]
 }))
 
