@@ -84,7 +84,7 @@ if (!flags.coverage) spawnSync(process.execPath, ['cli/bundle.js'], { cwd: root,
 const downloadMs = 180_000
 const kuboAdvice = 'put "ipfs" on PATH, name it by KUBO_BIN, or install Go and run "npm run test:all", which compiles it'
 const kubo = await getKubo().catch(error => exitWith(messageOf(error)))
-const needsKubo = files.find(file => file.startsWith('test/e2e/') && file !== smokeTest)
+const needsKubo = files.find(file => file.startsWith('test/e2e/') && runsDaemons(file) && file !== smokeTest)
 if (kubo === undefined && needsKubo !== undefined && flags.part !== 'static') exitWith(`${needsKubo} needs Kubo: ${kuboAdvice}`)
 const tests = testChecks()
 

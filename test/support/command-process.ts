@@ -16,6 +16,8 @@ interface Call {
   /** Without it, stdin is a pipe that stays open. */
   readonly stdin?: string
   readonly cwd?: string | undefined
+  /** The path of another `bin.js`, such as that of a release. */
+  readonly program?: string
 }
 
 export interface Outcome {
@@ -69,9 +71,9 @@ export class CommandProcess {
   }
 
   /** An idle process that suits the call, or a new one. The first command of a process sets its V8 flags, and daemons have their own. */
-  static for({ words, env }: Call): CommandProcess {
+  static for({ words, env, program }: Call): CommandProcess {
     const startVariables = Object.entries(env).filter(([name, value]) => readAtStart.test(name) && value !== undefined)
-    const kind = JSON.stringify([words[0] === 'daemon', startVariables])
+    const kind = JSON.stringify([program, words[0] === 'daemon', startVariables])
     const found = [...idle].find(one => one.#kind === kind) ?? new CommandProcess(kind, Object.fromEntries(startVariables))
     idle.delete(found)
     return found

@@ -5,8 +5,8 @@ import { root } from './check-process.ts'
 
 /** These run real daemons or a browser, and get processor time to spare. All others are deterministic. */
 const withDaemons = [
-  'test/e2e/**',
-  'test/gc-stress/**',
+  'test/e2e/**/!(script|differences).test.ts',
+  'test/gc-stress/*.test.ts',
   'test/cli/{admission,bundle,completion,discovery,http-over-libp2p,inputs,invitations,joining,leaving,replacing}.test.ts',
   'test/cli/{commands/secret,daemon/disk-space,daemon/timing,daemon/uncaught-errors,install/plan}.test.ts',
   'test/cli/{state/round-trips,state/state,up/kubo-binary,up/kubo/download,up/migration,up/processes,up/up}.test.ts',

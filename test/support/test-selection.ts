@@ -37,6 +37,7 @@ export const core: readonly string[] = [
   'test/e2e/ipfs-proxy/rights.test.ts',
   'test/e2e/kill.test.ts',
   'test/e2e/kubo-model.test.ts',
+  'test/e2e/last-release/comparison.test.ts',
   'test/e2e/operator-errors.test.ts',
   'test/e2e/pin-lifecycle.test.ts',
   'test/e2e/placement.test.ts',
