@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { headBytesMax } from '../../proxy/kubo/http/head.ts'
 import { DaemonProcess } from '../support/daemon-process.ts'
 import { freePorts } from '../support/ports.ts'
 import { until } from '../support/until.ts'
@@ -58,7 +59,7 @@ async function openBalancer(opened: AsyncDisposableStack) {
   const unready = new Set<string>()
   let config = await readFile(join(import.meta.dirname, '../../docs/production/haproxy.cfg'), 'utf8')
   const members = ['a', 'b', 'c'].map(name =>
-    createServer(({ url, headers }, response) => {
+    createServer({ maxHeaderSize: headBytesMax }, ({ url, headers }, response) => {
       response.writeHead(url === '/health/ready' && unready.has(name) ? 503 : 200).end(`${name}${headers.authorization ?? ''}`)
     })
   )
@@ -117,6 +118,16 @@ test('calls for MFS and keys go only to the fixed member, in any spelling', { sk
 
   await new Promise(resolve => members[0]?.close(resolve))
   assert.equal(await answerTo('/api/v0/files/ls'), '503')
+})
+
+test('the longest call of xargs passes, and is routed like a short one', { skip }, async () => {
+  await using opened = new AsyncDisposableStack()
+  const { answerTo, setReady } = await openBalancer(opened)
+  await setReady('a', false)
+  // Each byte of its 128 KiB is percent-encoded.
+  const query = `arg=${'%C3%BC'.repeat(64 << 10)}`
+  assert.equal(await answerTo(`/api/v0/pin/add?${query}`), 'b')
+  assert.equal(await answerTo(`/api/v0/add?${query}&to-files=/x`), 'a')
 })
 
 test('the balancer adds its token only to a call at the IPFS proxy that has none', { skip }, async () => {
