@@ -9,19 +9,35 @@ export const proxiedHeartbeatMs = 20_000
 /** The lines of about 200,000 files. */
 const heldBytesMax = 32 << 20
 const forwardingHeaders: readonly string[] = ['forwarded', 'via', 'x-forwarded-for', 'x-real-ip']
+/** The headers that nginx writes itself, as it spells them. */
+const nginxHeaders: readonly string[] = ['Host', 'Connection', 'Content-Length', 'Transfer-Encoding']
+/** Nearly every client sends one of these, and nginx passes them on. */
+const clientHeader = /^(user-agent|content-type|accept.*)$/
 
 /**
- * nginx adds no forwarding header unless it is told to. But it writes `Connection: close`, or `te` for trailers, before all headers of its
- * client, while programs that close their connections say so after their `User-Agent` or `Content-Type`.
- *
  * @param headers names and values alternate, in the order of the request
  * @returns `undefined` for a direct client, and for a proxy that leaves no trace, such as HAProxy
  */
 export function reverseProxyOf(headers: readonly string[]): ReverseProxy | undefined {
-  const names = headers.filter((_, at) => at % 2 === 0).map(name => name.toLowerCase())
-  const first = names.findIndex(name => name === 'connection' || name === 'user-agent' || name === 'content-type')
-  if (names[first] === 'connection' && /^(close|te)$/.test(headers[2 * first + 1] ?? '')) return 'nginx'
-  return names.some(name => forwardingHeaders.includes(name)) ? 'other' : undefined
+  if (isWrittenByNginx(headers)) return 'nginx'
+  return namesIn(headers).some(name => forwardingHeaders.includes(name)) ? 'other' : undefined
+}
+
+/**
+ * nginx adds no forwarding header unless it is told to. But it writes `Host` and its other headers before all those of its client, and
+ * never sends `Expect` or `Connection: keep-alive`. Since 1.29.7 it sends no `Connection` at all, so only the framing may be left.
+ */
+function isWrittenByNginx(headers: readonly string[]): boolean {
+  const names = namesIn(headers)
+  const firstOfClient = names.findIndex(name => clientHeader.test(name))
+  const places = nginxHeaders.map(name => names.indexOf(name.toLowerCase())).filter(at => at !== -1)
+  const areFirst = places.every(at => at < firstOfClient && nginxHeaders.includes(headers[2 * at] ?? ''))
+  const connection = names.includes('connection') ? headers[2 * names.indexOf('connection') + 1] : 'close'
+  return places.length > 1 && areFirst && (connection === 'close' || connection === 'te') && !names.includes('expect')
+}
+
+function namesIn(headers: readonly string[]): readonly string[] {
+  return headers.filter((_, at) => at % 2 === 0).map(name => name.toLowerCase())
 }
 
 interface HeldLines<Line> {

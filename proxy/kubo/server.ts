@@ -21,6 +21,7 @@ import { type AccessRule, authorizationOf } from '../../src/secret.ts'
 import { graceBytes } from '../http/api-server.ts'
 import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
+import { reverseProxyOf } from '../http/reverse-proxy.ts'
 import { drain, listen, type OpenServer, opened } from '../http/server.ts'
 import type { Ports } from './access/origins.ts'
 import { ProxySecrets } from './access/proxy-secrets.ts'
@@ -30,7 +31,7 @@ import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
 import type { ProxyWaitLevel } from './commands/context.ts'
 import { type NameDirectory, OwnNameMatcher } from './commands/own-names.ts'
-import { type CommandCall, commandIn, readCall, readNameCall, readUpload, unreadableCall } from './commands/read-call.ts'
+import { type CommandCall, commandIn, readAnyCall, readCall, readNameCall, readUpload, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
 import { readImportSettings } from './failover/import-settings.ts'
 import { KuboProfile } from './failover/kubo-profile.ts'
@@ -169,7 +170,7 @@ class IpfsProxy implements OpenServer {
     const waitFor = (): ProxyWaitLevel => access.policy().pinWait ?? settings.waitFor
     this.#content = content
     this.#names = new OwnNameMatcher(content)
-    const parts = { api, uploads, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
+    const parts = { api, uploads, reads: cluster, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }
     const shared = { waitFor, keepsTrying, pinTimeoutMs, optionBytesMax: settings.restHeaderBytes + graceBytes }
     this.#runner = new CommandRunner(parts, { ...shared, hasOwnSecrets: this.#secrets.isOn })
     this.#tokenRunner = new CommandRunner(parts, { ...shared, hasOwnSecrets: true })
@@ -383,6 +384,9 @@ class IpfsProxy implements OpenServer {
     const isRead = caller?.beginUpload || this.#uploads.isCollecting() || (path === '/api/v0/dag/import' && hasBody(head))
     const withPermit = isRead && readUpload(head.target)
     if (withPermit) return this.#run(withPermit, client)
+    // Kubo answers before the body has ended, and a reverse proxy would then send no more of it.
+    const proxiedAdd = path === '/api/v0/add' && hasBody(head) && reverseProxyOf(head.headers) && readAnyCall(head.target)
+    if (proxiedAdd) return this.#run(proxiedAdd, client)
     const refusal = hasBody(head) && storesContent(head.target) ? this.#uploads.refusal() : undefined
     if (refusal) return serve(({ response }) => sendFailure(response, refusal))
     const withoutKubo = this.#withoutKubo(head, client)

@@ -60,7 +60,8 @@ function testUploads(title: string, name: string, start: (program: string, route
     const photos = join(folder, 'photos')
     const outputs = [
       await run(process.execPath, bin, '--host', `127.0.0.1:${rest}`, 'add', '-r', photos),
-      await ipfs(proxy, 'add', '-r', '--progress', photos)
+      await ipfs(proxy, 'add', '-r', '--progress', photos),
+      await ipfs(proxy, 'add', '-r', '--only-hash', photos)
     ]
     for (const output of outputs) assert.deepEqual([output.match(/Qm\w{44}/g)?.length, output.includes(root)], [21, true])
   })
@@ -91,6 +92,11 @@ testUploads('nginx with the directives of 0.6.0, which add no forwarding header'
     routes,
     'proxy_set_header Host $http_host; proxy_http_version 1.1; proxy_request_buffering off; client_max_body_size 0;'
   )
+)
+
+// These directives give an older nginx the defaults of 1.29.7.
+testUploads('a current nginx with only a larger size limit', 'nginx', (program, routes) =>
+  nginxWith(program, routes, 'proxy_http_version 1.1; proxy_set_header Connection ""; client_max_body_size 0;')
 )
 
 testUploads('Caddy', 'caddy', async (program, routes) => {

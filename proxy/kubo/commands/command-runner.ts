@@ -1,6 +1,7 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
+import type { ReadAdmission } from '../../../src/api/read-permits.ts'
 import type { PlannedPin, UploadApi } from '../../../src/api/upload-pipeline.ts'
 import { type ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
@@ -30,7 +31,7 @@ import { clusterOptionsIn } from './cluster-options.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
-import { sendHeartbeats } from './heartbeats.ts'
+import { type HeartbeatSettings, PinHeartbeats } from './heartbeats.ts'
 import { KuboHeaders } from './kubo-headers.ts'
 import type { OwnNameMatcher } from './own-names.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
@@ -41,6 +42,7 @@ import { type UploadContext, withoutPins } from './uploads.ts'
 interface CommandRunnerParts {
   readonly api: ClusterApi
   readonly uploads: UploadApi
+  readonly reads: ReadAdmission
   readonly log: Log
   readonly clock: Clock
   readonly tasks: Tasks
@@ -105,7 +107,7 @@ export class CommandRunner {
     if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
     const waitFor = this.#waitLevelOf(call, head)
     if (waitFor === undefined) return sendText(response, 400, `flotilla-wait must be one of ${waitLevels.join(', ')}\n`, cors)
-    const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
+    const authorization = this.#authorizationFor(head)
     const ForCaller = caller === undefined || caller.prefix === '' ? KuboForClient : KuboForPrefixToken
     const { api, uploads, upstream, names, tasks, log } = this.#parts
     const context: CallContext = {
@@ -135,7 +137,7 @@ export class CommandRunner {
     if (!access) return
     const { refusal, cors, isKuboUp } = access
     if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
-    const authorization = this.#settings.hasOwnSecrets ? undefined : headerOf(head.headers, 'authorization')
+    const authorization = this.#authorizationFor(head)
     const kuboHeaders = isKuboUp && reason.startsWith(invalidEncoding) ? await this.#kuboHeaders.get(authorization) : []
     sendText(response, 400, `${reason}\n`, [...kuboHeaders.filter(([name]) => !/^access-control-/i.test(name)), ...cors])
   }
@@ -157,13 +159,25 @@ export class CommandRunner {
       const args = await allArguments(command.arguments, call.args, exchange)
       if (command.arguments === 'paths' && args.length === 0)
         return sendText(exchange.response, 400, 'argument "ipfs-path" is required\n', cors)
-      using _heartbeats = proxy && sendHeartbeats(answer, { format: call.format, proxy, pinTimeoutMs: this.#settings.pinTimeoutMs })
-      await command.run({ ...context, args, answer })
+      using heartbeats = proxy && this.#startHeartbeats(answer, exchange.head, { format: call.format, proxy })
+      await command.run({ ...context, args, answer, heartbeats })
     } catch (error) {
       // A reverse proxy may drop the trailer, and the call would look successful.
       if (proxy) answer.breakOff(error)
       else answer.fail(error)
     }
+  }
+
+  #startHeartbeats(answer: CommandAnswer, head: RequestHead, client: Omit<HeartbeatSettings, 'pinTimeoutMs'>): PinHeartbeats | undefined {
+    const { reads, upstream, clock } = this.#parts
+    // This is also the Kubo for a customer, because it is asked only for roots that the customer has pinned.
+    const kubo = new KuboForClient(upstream, this.#authorizationFor(head))
+    return PinHeartbeats.start({ answer, reads, kubo, clock }, { ...client, pinTimeoutMs: this.#settings.pinTimeoutMs })
+  }
+
+  /** The client's secret, if that is meant for Kubo. */
+  #authorizationFor({ headers }: RequestHead): string | undefined {
+    return this.#settings.hasOwnSecrets ? undefined : headerOf(headers, 'authorization')
   }
 
   /** Sends an upload to Kubo, or to another member if Kubo collects garbage, is down, or is lost before the answer has begun. */
@@ -218,8 +232,8 @@ export class CommandRunner {
         const boundary = typeof form === 'string' ? undefined : form.boundary
         const stored = { command: call.name, pins: asksForPins(command, call), changesMfs: addsToMfs(call.query), boundary }
         lease = held.use(await UploadLease.begin(uploads, { ...stored, port: 'proxy', prefix: caller?.prefix, signal: context.signal }))
+        if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
       }
-      if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
     } catch (error) {
       if (isFault(error, 'kubo_unreachable') && handOver(error)) return
       return sendFailure(exchange.response, error)

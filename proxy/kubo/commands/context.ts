@@ -10,6 +10,7 @@ import type { Author, Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
+import type { PinHeartbeats } from './heartbeats.ts'
 import type { OwnNameMatcher } from './own-names.ts'
 
 /** When a pinning call returns: once the pin is agreed, or once it has the copies of a {@link CopyLevel}. */
@@ -44,6 +45,8 @@ export interface CommandContext extends CallContext {
   /** Arguments from the path, the query and the body, in this order. */
   readonly args: readonly string[]
   readonly answer: CommandAnswer
+  /** Only a command that waits for copies has them, behind a reverse proxy. */
+  readonly heartbeats?: PinHeartbeats | undefined
 }
 
 /** Pairs are needed if an option occurs twice. */
@@ -145,15 +148,16 @@ export async function manualPinRemedy({ api, signal }: Pick<CommandContext, 'api
 
 /** Waits until the pin has the copies that `waitFor` demands. */
 export async function waitForPeers(
-  { api, waitFor, signal }: Pick<CommandContext, 'api' | 'waitFor' | 'signal'>,
+  { api, waitFor, heartbeats, signal }: Pick<CommandContext, 'api' | 'waitFor' | 'heartbeats' | 'signal'>,
   cid: Cid,
   onProgress?: (progress: FetchProgress) => void
 ): Promise<void> {
-  if (waitFor === 'committed') return
+  if (waitFor === 'committed') return heartbeats?.allow()
   let hasMajority = false
   try {
     for await (const progress of api.follow(cid, { ...followOptionsOf(waitFor), isBlind: onProgress === undefined, signal })) {
       hasMajority = progress.hasMajority ?? false
+      heartbeats?.onProgress(cid, progress)
       onProgress?.(progress)
     }
   } catch (error) {

@@ -23,7 +23,7 @@ import type { UploadLease } from '../leases/upload-lease.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
-import { sendHeartbeats } from './heartbeats.ts'
+import { sendUploadHeartbeats } from './heartbeats.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
 import { type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
@@ -217,7 +217,7 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   // The head leaves with the first line or heartbeat, so that a failure before it gets a status.
   const proxy = reverseProxyOf(exchange.head.headers)
   const hasBodyEnded = (): boolean => sent.isWhole
-  using _heartbeats = sendHeartbeats(output, { format, proxy, pinTimeoutMs: parts.pinTimeoutMs, hasBodyEnded })
+  using _heartbeats = sendUploadHeartbeats(output, { format, proxy, pinTimeoutMs: parts.pinTimeoutMs }, hasBodyEnded)
   const lines = afterBody(upload.lines(parts, answer, sent.firstPart), { proxy, hasBodyEnded, isProgress, bytesOf: line => line.length })
   try {
     for await (const line of lines) await output.write(uploadLine(upload, format, line))

@@ -77,6 +77,7 @@ async function waitForExisting(context: CommandContext, cid: Cid, onProgress?: (
   let isFirst = true
   try {
     for await (const progress of api.follow(cid, { ...followOptionsOf(waitFor), isBlind: onProgress === undefined, signal })) {
+      context.heartbeats?.onProgress(cid, progress)
       onProgress?.(progress)
       if (progress.hasMajority) return
       // Most pins are complete at the first progress, so the status is not read for it.
@@ -199,10 +200,11 @@ function progressText({ call }: CommandContext, { nodes, bytes }: FetchProgress)
  * is left to this peer's Kubo, which can announce only pins that it has. As with Kubo, a failed announcement is no error: a header counts
  * them, unless the head has been sent.
  */
-async function announce({ call, kubo, answer, log, signal }: CommandContext, pins: readonly Cid[]): Promise<void> {
+async function announce({ call, kubo, answer, heartbeats, log, signal }: CommandContext, pins: readonly Cid[]): Promise<void> {
   const wantsAll = call.flag('fast-provide-dag', false)
   const waitsForRoot = call.flag('fast-provide-root', true) && call.flag('fast-provide-wait', false)
   if (!wantsAll && !waitsForRoot) return
+  heartbeats?.allow()
   const wanted = announceOptions
     .filter(name => call.text(name) !== undefined)
     .map((name): [string, string] => [name, String(call.flag(name, false))])

@@ -20,9 +20,14 @@ const nameEntries = entriesOf(nameCommands)
 
 /** @returns `undefined` if the request is not for the cluster, or cannot be read */
 export function readCall(target: string): CommandCall | undefined {
+  const found = readAnyCall(target)
+  return found?.command.isForCluster?.(found.call) === false ? undefined : found
+}
+
+/** A call of a command of the table, also with the options that leave it to Kubo. */
+export function readAnyCall(target: string): CommandCall | undefined {
   const { command, call } = read(target, entries) ?? {}
-  if (command === undefined || typeof call !== 'object') return undefined
-  return command.isForCluster?.(call) === false ? undefined : { command, call }
+  return command !== undefined && typeof call === 'object' ? { command, call } : undefined
 }
 
 /** A call of a command for names and keys; `undefined` for any other, and if it cannot be read. @param path decoded */
@@ -34,8 +39,8 @@ export function readNameCall(target: string, path: string): { readonly command: 
 
 /** A call that has Kubo store its files, whether or not it pins them. */
 export function readUpload(target: string): CommandCall | undefined {
-  const { command, call } = read(target, entries) ?? {}
-  return command?.arguments === 'files' && typeof call === 'object' && !call.flag('only-hash', false) ? { command, call } : undefined
+  const found = readAnyCall(target)
+  return found?.command.arguments === 'files' && !found.call.flag('only-hash', false) ? found : undefined
 }
 
 export interface UnreadableCall {

@@ -3,14 +3,34 @@ import { test } from 'node:test'
 import { afterBody, type ReverseProxy, reverseProxyOf } from '../../../proxy/http/reverse-proxy.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 
-test('nginx is known by the place of its Connection header, and programs that close their connections are not taken for it', () => {
-  const proxyOf = (head: string) => reverseProxyOf(head.split(/: |, /))
-  assert.equal(proxyOf('Host: a, Connection: close, Transfer-Encoding: chunked, User-Agent: curl, Content-Type: x'), 'nginx')
-  assert.equal(proxyOf('Host: a, Connection: te, TE: trailers, Content-Length: 1, Content-Type: x'), 'nginx')
+const proxyOf = (head: string) => reverseProxyOf(head.split(/: |, /))
+
+test('nginx is known by the place of its own headers, also since it sends no Connection', () => {
+  for (const head of [
+    'Host: a, Connection: close, Transfer-Encoding: chunked, User-Agent: curl, Content-Type: x',
+    'Host: a, Connection: close, User-Agent: curl, Accept: */*',
+    'Host: a, X-Forwarded-For: 192.0.2.1, Connection: te, TE: trailers, Content-Length: 1, Content-Type: x',
+    'Host: a, Content-Length: 9, User-Agent: go-ipfs-cmds/http, Content-Type: x',
+    'Host: a, Transfer-Encoding: chunked, content-type: x, accept: */*'
+  ])
+    assert.equal(proxyOf(head), 'nginx', head)
   assert.equal(proxyOf('Host: a, User-Agent: Go, X-Forwarded-For: 192.0.2.1'), 'other')
-  assert.equal(proxyOf('Host: a, User-Agent: go-ipfs-cmds/http, Connection: close, Content-Type: x'), undefined)
-  assert.equal(proxyOf('content-type: x, Host: a, Connection: close'), undefined)
-  assert.equal(proxyOf('host: a, connection: keep-alive, content-type: x'), undefined)
+})
+
+test('direct clients are not taken for nginx, also if they close their connections', () => {
+  for (const head of [
+    'Host: a, Connection: close, Content-Length: 0',
+    'content-type: x, Host: a, Connection: close',
+    'Host: a, Content-Length: 9, Content-Type: x, Connection: close',
+    'Host: a, Connection: close, Content-Type: x, Content-Length: 9',
+    'Host: a, User-Agent: go-ipfs-cmds/http, Connection: close, Content-Type: x',
+    'Host: a, User-Agent: curl, Accept: */*',
+    'Host: a, Accept-Encoding: identity, Content-Length: 9, Content-Type: x',
+    'Host: a, Content-Length: 9, Expect: 100-continue, Content-Type: x',
+    'Host: a, Connection: keep-alive, Content-Length: 9, User-Agent: Mozilla',
+    'host: a, connection: close, content-type: x'
+  ])
+    assert.equal(proxyOf(head), undefined, head)
 })
 
 /** The lines that a client gets, with `|` where the body ends. A line with `%` is progress. */
