@@ -29,11 +29,15 @@ export function reverseProxyOf(headers: readonly string[]): ReverseProxy | undef
  */
 function isWrittenByNginx(headers: readonly string[]): boolean {
   const names = namesIn(headers)
-  const firstOfClient = names.findIndex(name => clientHeader.test(name))
+  const headerValue = (name: string): string | undefined => (names.includes(name) ? headers[2 * names.indexOf(name) + 1] : undefined)
+  if (names.includes('expect') || !/^(close|te)$/.test(headerValue('connection') ?? 'close')) return false
   const places = nginxHeaders.map(name => names.indexOf(name.toLowerCase())).filter(at => at !== -1)
-  const areFirst = places.every(at => at < firstOfClient && nginxHeaders.includes(headers[2 * at] ?? ''))
-  const connection = names.includes('connection') ? headers[2 * names.indexOf('connection') + 1] : 'close'
-  return places.length > 1 && areFirst && (connection === 'close' || connection === 'te') && !names.includes('expect')
+  if (places.length < 2 || !places.every(at => nginxHeaders.includes(headers[2 * at] ?? ''))) return false
+  const firstOfClient = names.findIndex(name => clientHeader.test(name))
+  if (firstOfClient !== -1) return places.every(at => at < firstOfClient)
+  // Node's `http.request` without headers looks the same. So this counts only with a body, where the call would otherwise hang.
+  // With its defaults, a current nginx buffers the body and states its length.
+  return names.includes('transfer-encoding') ? names.includes('connection') : Number(headerValue('content-length')) > 0
 }
 
 function namesIn(headers: readonly string[]): readonly string[] {

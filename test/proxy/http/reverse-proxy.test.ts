@@ -9,6 +9,8 @@ test('nginx is known by the place of its own headers, also since it sends no Con
   for (const head of [
     'Host: a, Connection: close, Transfer-Encoding: chunked, User-Agent: curl, Content-Type: x',
     'Host: a, Connection: close, User-Agent: curl, Accept: */*',
+    'Host: a, Connection: close, Transfer-Encoding: chunked',
+    'Host: a, Content-Length: 9, authorization: x',
     'Host: a, X-Forwarded-For: 192.0.2.1, Connection: te, TE: trailers, Content-Length: 1, Content-Type: x',
     'Host: a, Content-Length: 9, User-Agent: go-ipfs-cmds/http, Content-Type: x',
     'Host: a, Transfer-Encoding: chunked, content-type: x, accept: */*'
@@ -21,6 +23,7 @@ test('direct clients are not taken for nginx, also if they close their connectio
   for (const head of [
     'Host: a, Connection: close, Content-Length: 0',
     'content-type: x, Host: a, Connection: close',
+    'Host: a, Transfer-Encoding: chunked',
     'Host: a, Content-Length: 9, Content-Type: x, Connection: close',
     'Host: a, Connection: close, Content-Type: x, Content-Length: 9',
     'Host: a, User-Agent: go-ipfs-cmds/http, Connection: close, Content-Type: x',
