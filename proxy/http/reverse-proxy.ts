@@ -25,12 +25,13 @@ export function reverseProxyOf(headers: readonly string[]): ReverseProxy | undef
 
 /**
  * nginx adds no forwarding header unless it is told to. But it writes `Host` and its other headers before all those of its client, and
- * never sends `Expect` or `Connection: keep-alive`. Since 1.29.7 it sends no `Connection` at all, so only the framing may be left.
+ * never sends `Expect`, `Connection: keep-alive` or two framings. Since 1.29.7 it sends no `Connection`, so only the framing may be left.
  */
 function isWrittenByNginx(headers: readonly string[]): boolean {
   const names = namesIn(headers)
   const headerValue = (name: string): string | undefined => (names.includes(name) ? headers[2 * names.indexOf(name) + 1] : undefined)
   if (names.includes('expect') || !/^(close|te)$/.test(headerValue('connection') ?? 'close')) return false
+  if (names.includes('content-length') && names.includes('transfer-encoding')) return false
   const places = nginxHeaders.map(name => names.indexOf(name.toLowerCase())).filter(at => at !== -1)
   if (places.length < 2 || !places.every(at => nginxHeaders.includes(headers[2 * at] ?? ''))) return false
   const firstOfClient = names.findIndex(name => clientHeader.test(name))

@@ -24,6 +24,7 @@ test('direct clients are not taken for nginx, also if they close their connectio
     'Host: a, Connection: close, Content-Length: 0',
     'content-type: x, Host: a, Connection: close',
     'Host: a, Transfer-Encoding: chunked',
+    'Host: a, Content-Length: 4, Transfer-Encoding: chunked, Content-Type: x',
     'Host: a, Content-Length: 9, Content-Type: x, Connection: close',
     'Host: a, Connection: close, Content-Type: x, Content-Length: 9',
     'Host: a, User-Agent: go-ipfs-cmds/http, Connection: close, Content-Type: x',
