@@ -32,6 +32,9 @@ function isWrittenByNginx(headers: readonly string[]): boolean {
   const headerValue = (name: string): string | undefined => (names.includes(name) ? headers[2 * names.indexOf(name) + 1] : undefined)
   if (names.includes('expect') || !/^(close|te)$/.test(headerValue('connection') ?? 'close')) return false
   if (names.includes('content-length') && names.includes('transfer-encoding')) return false
+  // Java's client writes the length first.
+  if (!names.includes('connection') && names.indexOf('host') > names.findIndex(name => /^(content-length|transfer-encoding)$/.test(name)))
+    return false
   const places = nginxHeaders.map(name => names.indexOf(name.toLowerCase())).filter(at => at !== -1)
   if (places.length < 2 || !places.every(at => nginxHeaders.includes(headers[2 * at] ?? ''))) return false
   const firstOfClient = names.findIndex(name => clientHeader.test(name))

@@ -29,6 +29,7 @@ test('direct clients are not taken for nginx, also if they close their connectio
     'Host: a, Connection: close, Content-Type: x, Content-Length: 9',
     'Host: a, User-Agent: go-ipfs-cmds/http, Connection: close, Content-Type: x',
     'Host: a, User-Agent: curl, Accept: */*',
+    'Content-Length: 9, Host: a, User-Agent: Java-http-client/17, Content-Type: x',
     'Host: a, Accept-Encoding: identity, Content-Length: 9, Content-Type: x',
     'Host: a, Content-Length: 9, Expect: 100-continue, Content-Type: x',
     'Host: a, Connection: keep-alive, Content-Length: 9, User-Agent: Mozilla',
