@@ -1,7 +1,7 @@
 /** One call of a command: its arguments and options, parsed as Kubo parses them, with Kubo's error messages. */
 import { tryParse } from '../../../src/errors.ts'
 import { parseGoDuration } from '../../../src/text/codec.ts'
-import { isBaseName } from './cid-text.ts'
+import { type CidBase, isBaseName } from './cid-text.ts'
 
 /** Encodings of the answer that the proxy can write. Kubo refuses all others. */
 export type Format = 'json' | 'text' | 'xml'
@@ -20,7 +20,7 @@ export interface Call {
   readonly query: string
   readonly format: Format
   /** Base of CIDs in the answer; `null` if each keeps its own. */
-  readonly cidBase: string | null
+  readonly cidBase: CidBase | null
   /** `null` if the client set no limit. */
   readonly timeoutMs: number | null
   readonly isOffline: boolean
@@ -70,8 +70,8 @@ export function callOf(route: Route, values: ReadonlyMap<string, readonly string
   const timeoutMs = timeoutOf(options.get('timeout'))
   if (timeoutMs === undefined) return `invalid timeout: ${options.get('timeout')}`
   const flag = (name: string, fallback: boolean) => parseKuboFlag(options.get(name)) ?? fallback
-  const cidBase = cidBaseOf(options.get('cid-base'), flag('upgrade-cidv0-in-output', false))
-  if (cidBase !== null && !isBaseName(cidBase)) return `unsupported multibase encoding: ${cidBase}`
+  const cidBase = cidBaseOf(options.get('cid-base'), parseKuboFlag(options.get('upgrade-cidv0-in-output')))
+  if (cidBase !== null && !isBaseName(cidBase.name)) return `unsupported multibase encoding: ${cidBase.name}`
   return {
     ...route,
     format,
@@ -120,7 +120,8 @@ export function timeoutOf(timeout: string | undefined): number | null | undefine
   return timeout === undefined ? null : tryParse(() => Math.max(0, parseGoDuration(timeout)))
 }
 
-function cidBaseOf(base: string | undefined, isUpgrade: boolean): string | null {
-  if (base !== undefined && base !== '') return (base === 'base58btc' || base === 'z') && !isUpgrade ? null : base
-  return isUpgrade ? 'base32' : null
+/** As Kubo's `GetCidEncoder`. */
+function cidBaseOf(name: string | undefined, upgrades: boolean | undefined): CidBase | null {
+  if (name === undefined || name === '') return upgrades ? { name: 'base32', upgrades } : null
+  return { name, upgrades: upgrades ?? (name !== 'base58btc' && name !== 'z') }
 }

@@ -225,9 +225,11 @@ export class CommandRunner {
       return sendFailure(exchange.response, error)
     }
     // The proxy implements these options itself. With `silent` Kubo would not name the roots. The proxy parses only JSON, and converts it to
-    // the client's encoding. And Kubo must not hit a `timeout` between removing a pin and making it again.
+    // the client's encoding. With another base, Kubo would name a root as version 1 that it pins as version 0. And Kubo must not
+    // hit a `timeout` between removing a pin and making it again.
     const secret = this.#settings.hasOwnSecrets ? ['api-auth'] : []
-    const query = changedQuery(call.query, ['silent', 'encoding', 'enc', 'flotilla-wait', 'timeout', ...secret], [['encoding', 'json']])
+    const own = ['silent', 'encoding', 'enc', 'cid-base', 'upgrade-cidv0-in-output', 'flotilla-wait', 'timeout', ...secret]
+    const query = changedQuery(call.query, own, [['encoding', 'json']])
     const [, ...given] = this.#heads.request(head, ports).split(/(?<=\n)/)
     const fields =
       meter || archives

@@ -220,7 +220,7 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   using _heartbeats = sendHeartbeats(output, { format, proxy, pinTimeoutMs: parts.pinTimeoutMs, hasBodyEnded })
   const lines = afterBody(upload.lines(parts, answer, sent.firstPart), { proxy, hasBodyEnded, isProgress, bytesOf: line => line.length })
   try {
-    for await (const line of lines) await output.write(uploadLine(upload, format, line))
+    for await (const line of lines) await output.write(uploadLine(upload, parts.call, line))
     if (meter?.refusal) throw meter.refusal
     const trailerError = answer.streamError()
     if (trailerError !== undefined) throw kuboError(trailerError)

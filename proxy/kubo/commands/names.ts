@@ -53,7 +53,7 @@ export async function listKeys(context: CommandContext): Promise<void> {
   const idText = (id: string) => {
     const peerId = tryPeerId(id)
     if (peerId === undefined || isMultihash) return peerId ?? id
-    return cidText(cidFromBytes(Uint8Array.of(1, 0x72, ...base58btc.baseDecode(peerId))), base)
+    return cidText(cidFromBytes(Uint8Array.of(1, 0x72, ...base58btc.baseDecode(peerId))), { name: base, upgrades: true })
   }
   const own: Key[] = []
   for await (const { label, id } of api.names({ signal })) if (id !== null) own.push({ Name: label, Id: id })

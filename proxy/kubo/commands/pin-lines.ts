@@ -5,7 +5,7 @@ import { textLength, writeText } from '../../../src/text/base32.ts'
 import { isCidV0, writeCidV0 } from '../../../src/text/base58.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import type { Format } from './call.ts'
-import { cidText } from './cid-text.ts'
+import { type CidBase, cidText } from './cid-text.ts'
 import { goJson } from './command-answer.ts'
 
 /** The form of a line. */
@@ -15,7 +15,7 @@ export interface LineOptions {
   /** A text line has only the CID. */
   readonly isQuiet: boolean
   readonly showsNames: boolean
-  readonly cidBase: string | null
+  readonly cidBase: CidBase | null
 }
 
 export interface ListedPin {

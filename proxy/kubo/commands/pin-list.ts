@@ -150,7 +150,8 @@ async function* ofArguments(context: CommandContext, type: string): AsyncGenerat
 /** Kubo's type of an indirect pin, `indirect through <root>`; `undefined` if no pin holds the CID. */
 async function indirectType({ kubo, call, signal }: CommandContext, cid: Cid): Promise<string | undefined> {
   try {
-    const base: Record<string, string> = call.cidBase === null ? {} : { 'cid-base': call.cidBase }
+    const { cidBase } = call
+const base: Record<string, string> = cidBase === null ? {} : { 'cid-base': cidBase.name, 'upgrade-cidv0-in-output': String(cidBase.upgrades) }
     const answer = (await kubo.json('pin/ls', { arg: cid, type: 'indirect', ...base }, signal)) as {
       Keys?: Record<string, { Type: string }>
     }

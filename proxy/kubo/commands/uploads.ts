@@ -7,11 +7,12 @@ import { messageOf } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
-import { tryCid } from '../../../src/text/codec.ts'
+import { parseCid, tryCid } from '../../../src/text/codec.ts'
 import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
 import type { Cid, PinOptions } from '../../../src/types.ts'
 import type { FirstPart } from '../../http/first-part.ts'
-import type { Call, Format } from './call.ts'
+import type { Call } from './call.ts'
+import { cidText } from './cid-text.ts'
 import { xmlText } from './command-answer.ts'
 import { type CallContext, waitForPeers } from './context.ts'
 import { awaitRollback, rollBack } from './roll-back.ts'
@@ -70,10 +71,13 @@ interface Root {
   readonly PinErrorMsg?: string
 }
 
-/** @param line of Kubo's JSON, with its line end */
-export function uploadLine(upload: Upload, format: Format, line: string): string {
-  if (format === 'json') return line
-  const read = JSON.parse(line) as Line
+/** A line as the client has asked for it. @param line of Kubo's JSON, with its line end, and with each CID as Kubo pins it */
+export function uploadLine(upload: Upload, { format, cidBase }: Pick<Call, 'format' | 'cidBase'>, line: string): string {
+  // Where Kubo writes a CID as a link, only the text form has the client's base.
+  const cids = format === 'text' ? /(?<="(?:Hash|Key|\/)":")\w+/ : /(?<="(?:Hash|Key)":")\w+/
+  const shown = cidBase === null ? line : line.replace(cids, cid => cidText(parseCid(cid), cidBase))
+  if (format === 'json') return shown
+  const read = JSON.parse(shown) as Line
   return format === 'text' ? upload.text(read) : upload.xml(read)
 }
 

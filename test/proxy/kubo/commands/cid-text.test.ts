@@ -6,9 +6,9 @@ import { parseCid } from '../../../../src/text/codec.ts'
 test('a base makes version 1 of version 0, and changes no bytes', () => {
   const old = parseCid('QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG')
   assert.equal(cidText(old, null), old)
-  const base32 = cidText(old, 'base32')
+  const base32 = cidText(old, { name: 'base32', upgrades: true })
   assert.match(base32, /^bafybei/)
-  for (const base of ['base16', 'base36', 'base58btc', 'base64url']) assert.equal(parseCid(cidText(old, base)), parseCid(base32), base)
+  for (const name of ['base16', 'base36', 'base58btc', 'base64url']) assert.equal(parseCid(cidText(old, { name, upgrades: true })), parseCid(base32), name)
 })
 
 test('bases by the names that Kubo knows', () => {

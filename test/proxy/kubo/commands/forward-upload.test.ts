@@ -47,6 +47,25 @@ test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual(imported.pinned, [a], 'what Kubo could not pin is not pinned by the cluster')
 })
 
+test('the cluster pins a root in the version that Kubo pins, and prints it in the base that the client asks for', async () => {
+  const [v0, v1] = ['QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn', 'bafybeiczsscdsbs7ffqz55asqdf3smv6klcw3gofszvwlyarci47bgf354']
+  const adds: Scripted = (request, response, query) => {
+    const isUpgraded = query.has('cid-base') || query.has('upgrade-cidv0-in-output')
+    return says({ Name: 'x', Hash: isUpgraded ? v1 : v0, Size: '1' })(request, response, query)
+  }
+  const cluster = await testCluster()
+  await using kubo = await ScriptedKubo.start({ add: adds })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  for (const [query, shown] of [
+    ['cid-base=base32', v1],
+    ['upgrade-cidv0-in-output=true', v1],
+    ['cid-base=base32&upgrade-cidv0-in-output=false', v0]
+  ]) {
+    assert.equal(JSON.parse((await call(proxy, `add?${query}`, { body: form('x') })).text).Hash, shown, query)
+    assert.deepEqual([...(await cluster.pinset()).keys()], [v0], query)
+  }
+})
+
 test('the proxy applies the option silent itself, so that it sees the roots', async () => {
   const { pinned, text } = await rootsOf('silent=true', 'add', { Name: 'x', Hash: a, Size: '1' })
   assert.deepEqual([pinned, text], [[a], ''])

@@ -13,14 +13,14 @@ const listOptions = fc.record({
   format: fc.constantFrom('json' as const, 'text' as const),
   isQuiet: fc.boolean(),
   showsNames: fc.boolean(),
-  cidBase: fc.constantFrom(null, null, 'base32', 'base58btc', 'base64pad', 'base16'),
+  cidBase: fc.constantFrom(null, null, ...['base32', 'base58btc', 'base64pad', 'base16'].map(name => ({ name, upgrades: true }))),
   part: fc.constantFrom('', '', 'a', 'ü', '\u{1f600}')
 })
 type ListOptions = Parameters<Parameters<typeof listOptions.map>[0]>[0]
 
 /** The plain way. */
 function line({ cid, mode, name }: Pin, { format, isQuiet, showsNames, cidBase }: ListOptions): string {
-  const encoder = Object.values(bases).find(({ name }) => name === cidBase)?.encoder
+  const encoder = Object.values(bases).find(({ name }) => name === cidBase?.name)?.encoder
   const text = encoder === undefined ? CID.parse(cid).toString() : CID.parse(cid).toV1().toString(encoder)
   const shown = showsNames ? name : ''
   if (format === 'text') return isQuiet ? `${text}\n` : `${[text, mode, ...(shown === '' ? [] : [shown])].join(' ')}\n`

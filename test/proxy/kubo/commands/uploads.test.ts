@@ -14,11 +14,11 @@ const lines = [
 
 test('lines of uploads are printed as Kubo prints them', () => {
   for (const [upload, json, text] of lines) {
-    assert.equal(uploadLine(upload, 'text', `${json}\n`), text)
-    assert.equal(uploadLine(upload, 'json', `${json}\n`), `${json}\n`)
+    assert.equal(uploadLine(upload, { format: 'text', cidBase: null }, `${json}\n`), text)
+    assert.equal(uploadLine(upload, { format: 'json', cidBase: null }, `${json}\n`), `${json}\n`)
   }
 })
 
 test('XML escapes what a name may hold', () => {
-  assert.match(uploadLine(add, 'xml', '{"Name":"<&>","Hash":"Qm","Size":"9"}\n'), /^<AddEvent><Name>&lt;&amp;&gt;<\/Name><Hash>Qm<\/Hash>/)
+  assert.match(uploadLine(add, { format: 'xml', cidBase: null }, '{"Name":"<&>","Hash":"Qm","Size":"9"}\n'), /^<AddEvent><Name>&lt;&amp;&gt;<\/Name><Hash>Qm<\/Hash>/)
 })
