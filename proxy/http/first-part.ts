@@ -18,13 +18,6 @@ export class FirstPart {
     return this.#head !== ''
   }
 
-  /** Whether the entry `name` in Kubo's response to `add` is a root. @param isWrapped everything is wrapped in one directory */
-  isRoot(name: string, isWrapped: boolean): boolean {
-    // Go's client sends an unnamed directory. Its entries have no slash in their names, yet are not roots.
-    const isUnnamedDirectory = () => /filename=(""|;|\s|$)/i.test(this.#head) && /application\/x-directory/i.test(this.#head)
-    return isWrapped || isUnnamedDirectory() ? name === '' : !name.includes('/')
-  }
-
   /** File name without folders; empty if there is none. */
   get fileName(): string {
     const [, quoted, bare] = /filename=(?:"([^"]*)"|([^;\s]*))/i.exec(this.#head) ?? []

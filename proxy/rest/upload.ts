@@ -17,6 +17,7 @@ import { tryCid } from '../../src/text/codec.ts'
 import { storedButNotPinned } from '../../src/text/stored-upload.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
+import { FormRoots } from '../http/form-roots.ts'
 import { UploadMeter } from '../http/upload-meter.ts'
 import { ArchiveForm } from '../kubo/archives/archive-form.ts'
 import { archiveRoots } from '../kubo/archives/archive-roots.ts'
@@ -147,8 +148,10 @@ class KuboStorage implements Disposable {
   readonly #stop = new AbortController()
   readonly #cutOff = new AbortController()
   readonly #firstPart = new FirstPart()
+  readonly #formRoots: FormRoots
   readonly #sniff = (bytes: Buffer) => {
     this.#firstPart.read(bytes)
+    if (this.#call.options.command === 'add') this.#formRoots.read(bytes)
     this.#lease?.read(bytes)
     if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
     this.#diskFull ??= this.#lease?.permit?.count(bytes.length)
@@ -176,6 +179,7 @@ class KuboStorage implements Disposable {
     const form = formOf(['Content-Type', type])
     const boundary = typeof form === 'string' ? undefined : form.boundary
     this.#boundary = boundary
+    this.#formRoots = new FormRoots(boundary ?? '', options)
     if (options.command === 'dag/import' && options.pin !== null && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
     if (options.pin !== null && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
     if (limit === undefined) return
@@ -222,7 +226,7 @@ class KuboStorage implements Disposable {
     uploaded.catch(() => {}) // it is aborted if `#pinSeparately` wins the race
     this.#kubo = await Promise.race([uploaded, this.#pinnedSeparately.promise])
     const values = reportedTo(lease, this.#kubo.values)
-    return options.command === 'add' ? fileLines(values, options, this.#firstPart) : archiveLines(values, options, this.#firstPart)
+    return options.command === 'add' ? fileLines(values, this.#formRoots, this.#firstPart) : archiveLines(values, options, this.#firstPart)
   }
 
   #admits(bytes: Buffer): boolean {
@@ -340,9 +344,10 @@ async function* reportedTo(lease: UploadLease, values: AsyncIterable<unknown>): 
 /** Reads the lines of `add`. Roots are the entries outside of folders. If everything is wrapped in a folder, it is the only root. */
 async function* fileLines(
   values: AsyncIterable<unknown>,
-  { isWrapped }: AddOptions,
+  formRoots: FormRoots,
   firstPart: FirstPart
 ): AsyncGenerator<UploadStep, void, undefined> {
+  const isRoot = formRoots.rootTest()
   for await (const value of values) {
     const { Name = '', Hash, Bytes, Size } = value as { Name?: string; Hash?: string; Bytes?: number; Size?: string }
     const cid = tryCid(Hash ?? '')
@@ -350,7 +355,7 @@ async function* fileLines(
     const name = Name === Hash && firstPart.fileName === '' ? '' : Name
     const counted = { ...(Bytes !== undefined && { bytes: Bytes }), ...(Size !== undefined && { size: Number(Size) }) }
     if (cid === undefined) yield { line: { name, cid: null, ...counted } }
-    else if (firstPart.isRoot(name, isWrapped)) yield { root: { name, cid, ...counted } }
+    else if (isRoot(Name)) yield { root: { name, cid, ...counted } }
     else yield { line: { name, cid, ...counted } }
   }
 }

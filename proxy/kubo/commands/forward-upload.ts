@@ -9,7 +9,7 @@ import type { Socket } from 'node:net'
 import { type ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { AbortScope, aborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
-import { FirstPart } from '../../http/first-part.ts'
+import { FormRoots } from '../../http/form-roots.ts'
 import { afterBody, reverseProxyOf } from '../../http/reverse-proxy.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
 import type { ArchiveForm } from '../archives/archive-form.ts'
@@ -21,6 +21,7 @@ import { type Header, headerText } from '../http/response-writer.ts'
 import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
 import type { UploadLease } from '../leases/upload-lease.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
+import { formOf } from './arguments.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
 import { sendHeartbeats } from './heartbeats.ts'
@@ -55,15 +56,16 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry' | '
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
   const uploadBegan = Date.now()
-  const { upstream, exchange, signal, abandoned, call, meter, archives, lease } = parts
+  const { upstream, exchange, signal, abandoned, meter, archives, lease } = parts
   const watchImport = () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives))
   const sent = meter || archives ? sendInChunks(parts, watchImport) : sendBody(parts)
   /** Roots that Kubo pins, and that the cluster has not taken over. */
   const roots = new Set<Cid>()
+  const rootOf = upload.rootFinder(sent.form)
   const onLine = (line: string) => {
     lease?.onLine(line)
+    const cid = rootOf(JSON.parse(line))
     if (!releasesRoots(upload, parts)) return
-    const cid = upload.rootOf(JSON.parse(line), call, sent.firstPart)
     if (cid !== undefined) roots.add(cid)
   }
   const onRoot = (cid: Cid) => {
@@ -132,27 +134,25 @@ async function release({ api, log, call, uploadBegan }: UploadContext, roots: Re
 }
 
 interface SentBody {
-  readonly firstPart: FirstPart
+  readonly form: FormRoots
   readonly isWhole: boolean
   /** Has Kubo fail instead of storing the rest. Only a body in the proxy's own chunks can be cut off. */
   readonly cutOff?: () => void
 }
 
 /** Streams the body. Once Kubo has closed the connection, the rest is discarded. */
-function sendBody({ exchange, upstream, head, tap, lease, fits }: ForwardParts): SentBody {
-  const sent = { firstPart: new FirstPart(), isWhole: false }
+function sendBody({ exchange, call, upstream, head, tap, lease, fits }: ForwardParts): SentBody {
+  const sent = { form: formRootsOf({ exchange, call }), isWhole: false }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
   upstream.on('close', () => exchange.resumeBody())
   exchange.consumeBody({
     content: bytes => {
+      if (call.name === 'add') sent.form.read(bytes)
       tap?.read(bytes)
       lease?.read(bytes)
     },
-    raw: bytes => {
-      sent.firstPart.read(bytes)
-      return upstream.destroyed || !fits(bytes.length) || upstream.write(bytes)
-    },
+    raw: bytes => upstream.destroyed || !fits(bytes.length) || upstream.write(bytes),
     end: isWhole => {
       sent.isWhole = isWhole
       if (!isWhole) upstream.end()
@@ -162,7 +162,7 @@ function sendBody({ exchange, upstream, head, tap, lease, fits }: ForwardParts):
 }
 
 /** As {@link sendBody}, in chunks of its own, so that it decides where and how the body ends. */
-function sendInChunks({ exchange, upstream, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
+function sendInChunks({ exchange, call, upstream, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
   let hasEnded = false
   const end = (isWhole: boolean) => {
     if (hasEnded) return
@@ -171,7 +171,7 @@ function sendInChunks({ exchange, upstream, head, meter, archives, tap, lease, f
     if (!upstream.destroyed) upstream.write(isWhole || archives ? lastChunk : brokenChunk)
     onEnd()
   }
-  const sent = { firstPart: new FirstPart(), isWhole: false, cutOff: () => end(false) }
+  const sent = { form: formRootsOf({ exchange, call }), isWhole: false, cutOff: () => end(false) }
   upstream.write(head, 'latin1')
   upstream.on('drain', () => exchange.resumeBody())
   upstream.on('close', () => exchange.resumeBody())
@@ -181,7 +181,7 @@ function sendInChunks({ exchange, upstream, head, meter, archives, tap, lease, f
       if (!fits(received.length) || meter?.read(received) === false) return sent.cutOff()
       const bytes = archives?.read(received) ?? received
       if (bytes.length === 0) return
-      sent.firstPart.read(bytes)
+      if (call.name === 'add') sent.form.read(bytes)
       upstream.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from('\r\n')]))
       tap?.read(bytes)
       lease?.read(bytes)
@@ -193,6 +193,11 @@ function sendInChunks({ exchange, upstream, head, meter, archives, tap, lease, f
     }
   })
   return sent
+}
+
+function formRootsOf({ exchange, call }: Pick<ForwardParts, 'exchange' | 'call'>): FormRoots {
+  const form = formOf(exchange.head.headers)
+  return new FormRoots(typeof form === 'string' ? '' : form.boundary, { isWrapped: call.flag('wrap-with-directory', false) })
 }
 
 async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, answer: UploadAnswer, sent: SentBody): Promise<void> {
@@ -218,7 +223,7 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   const proxy = reverseProxyOf(exchange.head.headers)
   const hasBodyEnded = (): boolean => sent.isWhole
   using _heartbeats = sendHeartbeats(output, { format, proxy, pinTimeoutMs: parts.pinTimeoutMs, hasBodyEnded })
-  const lines = afterBody(upload.lines(parts, answer, sent.firstPart), { proxy, hasBodyEnded, isProgress, bytesOf: line => line.length })
+  const lines = afterBody(upload.lines(parts, answer, sent.form), { proxy, hasBodyEnded, isProgress, bytesOf: line => line.length })
   try {
     for await (const line of lines) await output.write(uploadLine(upload, parts.call, line))
     if (meter?.refusal) throw meter.refusal

@@ -10,7 +10,7 @@ import type { RootTurn } from '../../../src/runtime/turn.ts'
 import { parseCid, tryCid } from '../../../src/text/codec.ts'
 import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
 import type { Cid, PinOptions } from '../../../src/types.ts'
-import type { FirstPart } from '../../http/first-part.ts'
+import type { FormRoots } from '../../http/form-roots.ts'
 import type { Call } from './call.ts'
 import { cidText } from './cid-text.ts'
 import { xmlText } from './command-answer.ts'
@@ -21,9 +21,9 @@ import type { UploadAnswer } from './upload-answer.ts'
 /** A command that takes files. */
 export interface Upload {
   /** The lines to send, in order. One that names a root comes when the cluster has the pin of this root. */
-  lines(context: UploadContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<string, void, undefined>
-  /** The root that a line names, which Kubo pins unless the call says otherwise. */
-  rootOf(line: Line, call: Call, firstPart: FirstPart): Cid | undefined
+  lines(context: UploadContext, answer: UploadAnswer, form: FormRoots): AsyncGenerator<string, void, undefined>
+  /** For one reader of the answer: gets each line in order, and returns the root that it names, which Kubo pins. */
+  rootFinder(form: FormRoots): (line: Line) => Cid | undefined
   /** The files are CAR archives. To pin their roots, Kubo fetches the blocks that they lack. */
   readonly takesArchives?: boolean
   /** Kubo pins the roots without decoding what they link to. */
@@ -89,18 +89,20 @@ export function withoutPins(upload: Upload): Upload {
     async *lines({ call }, answer) {
       for await (const line of answer.lines()) if (!call.flag('silent', false)) yield line
     },
-    rootOf: () => undefined
+    rootFinder: () => () => undefined
   }
 }
 
 export const add: Upload = {
-  async *lines(context, answer, firstPart) {
+  async *lines(context, answer, form) {
     const { call } = context
-    const lines = pinRoots(context, addedEntries(context, answer, firstPart), { name: call.text('pin-name') })
+    const lines = pinRoots(context, addedEntries(context, answer, form), { name: call.text('pin-name') })
     for await (const line of lines) if (!call.flag('silent', false)) yield line
   },
-  rootOf: ({ Name = '', Hash }, call, firstPart) =>
-    Hash !== undefined && firstPart.isRoot(Name, call.flag('wrap-with-directory', false)) ? tryCid(Hash) : undefined,
+  rootFinder(form) {
+    const isRoot = form.rootTest()
+    return ({ Name = '', Hash }) => (Hash !== undefined && isRoot(Name) ? tryCid(Hash) : undefined)
+  },
   // Kubo has no text form of this line, and prints the fields of its Go structure.
   text: ({ Name = '', Hash = '', Bytes = 0, Size = '', Mode = '', Mtime = 0, MtimeNsecs = 0 }) =>
     `&{${Name} ${Hash} %!s(int64=${Bytes}) ${Size} ${Mode} %!s(int64=${Mtime}) %!s(int=${MtimeNsecs})}`,
@@ -110,21 +112,21 @@ export const add: Upload = {
 
 export const blockPut: Upload = {
   isUnchecked: true,
-  lines: (context, answer, firstPart) => pinRoots(context, entriesOf(blockPut, answer.lines(), context.call, firstPart)),
-  rootOf: ({ Key = '' }) => tryCid(Key),
+  lines: (context, answer, form) => pinRoots(context, entriesOf(blockPut, answer.lines(), form)),
+  rootFinder: () => ({ Key = '' }) => tryCid(Key),
   text: ({ Key }) => `${Key}\n`,
   xml: ({ Key = '', Size = '' }) => element('BlockStat', fields({ Key, Size }))
 }
 
 export const dagPut: Upload = {
   isUnchecked: true,
-  async *lines(context, answer, firstPart) {
+  async *lines(context, answer, form) {
     // Kubo names a node before it has stored it. Only an answer that ends without an error says that it has.
     const held: string[] = []
     for await (const line of answer.lines()) held.push(line)
-    if (answer.isClean) yield* pinRoots(context, entriesOf(dagPut, held, context.call, firstPart))
+    if (answer.isClean) yield* pinRoots(context, entriesOf(dagPut, held, form))
   },
-  rootOf: ({ Cid }) => tryCid(Cid?.['/'] ?? ''),
+  rootFinder: () => ({ Cid }) => tryCid(Cid?.['/'] ?? ''),
   text: ({ Cid }) => `${Cid?.['/']}\n`,
   xml: ({ Cid }) => element('OutputObject', fields({ Cid: Cid?.['/'] ?? '' }))
 }
@@ -132,11 +134,11 @@ export const dagPut: Upload = {
 export const dagImport: Upload = {
   takesArchives: true,
   // A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow.
-  lines: (context, answer, firstPart) =>
-    pinRoots(context, entriesOf(dagImport, answer.lines(), context.call, firstPart), {
+  lines: (context, answer, form) =>
+    pinRoots(context, entriesOf(dagImport, answer.lines(), context.call, form), {
       failedLine: (line, error) => line.replace('"PinErrorMsg":""', `"PinErrorMsg":${JSON.stringify(messageOf(error))}`)
     }),
-  rootOf: ({ Root }) => (Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? '')),
+  rootFinder: () => ({ Root }) => (Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? '')),
   text({ Stats, Root }) {
     if (Stats) return `Imported ${Stats.BlockCount} blocks (${Stats.BlockBytesCount} bytes)\n`
     return `Pinned root\t${Root?.Cid?.['/']}\t${Root?.PinErrorMsg ? `FAILED: ${Root.PinErrorMsg}` : 'success'}\n`
@@ -151,14 +153,15 @@ export const dagImport: Upload = {
 async function* entriesOf(
   upload: Upload,
   lines: AsyncIterable<string> | Iterable<string>,
-  call: Call,
-  firstPart: FirstPart
+  form: FormRoots
 ): AsyncGenerator<Entry, void, undefined> {
-  for await (const line of lines) yield { line, cid: upload.rootOf(JSON.parse(line) as Line, call, firstPart) }
+  const rootOf = upload.rootFinder(form)
+  for await (const line of lines) yield { line, cid: rootOf(JSON.parse(line) as Line) }
 }
 
 /** Kubo pins a root of `add` when the next entry begins or the answer ends. Until then that root is held back. */
-async function* addedEntries(context: UploadContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<Entry, void, undefined> {
+async function* addedEntries(context: UploadContext, answer: UploadAnswer, form: FormRoots): AsyncGenerator<Entry, void, undefined> {
+  const rootOf = add.rootFinder(form)
   let held: (Entry & { readonly of: string }) | null = null
   for await (const line of answer.lines()) {
     const read = JSON.parse(line) as Line
@@ -168,7 +171,7 @@ async function* addedEntries(context: UploadContext, answer: UploadAnswer, first
       yield held
       held = null
     }
-    const cid = add.rootOf(read, context.call, firstPart)
+    const cid = rootOf(read)
     if (cid === undefined) yield { line }
     else held = { line, cid, of: Name }
   }

@@ -39,6 +39,17 @@ test('every entry without a slash is a root, and only the folder where one is wr
   assert.deepEqual(wrapped.pinned, [b])
 })
 
+test('a folder named with a dot is one root', async () => {
+  const cluster = await testCluster()
+  await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }, { Name: '', Hash: b, Size: '1' }) })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const body = new FormData()
+  body.append('file', new Blob([], { type: 'application/x-directory' }), '.')
+  body.append('file', new Blob(['x']), './x')
+  await call(proxy, 'add', { body })
+  assert.deepEqual([...(await cluster.pinset()).keys()], [b])
+})
+
 test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual((await rootsOf('pin=1', 'block/put', { Key: a, Size: 1 }, { Key: b, Size: 1 })).pinned, [a, b])
   assert.deepEqual((await rootsOf('pin=', 'dag/put', { Cid: { '/': a } })).pinned, [a])
