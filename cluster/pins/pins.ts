@@ -70,7 +70,7 @@ export interface PinsParts {
   readonly candidates: () => readonly Candidate[]
   /** See `CompleteHolders.of`. */
   readonly completeHolders: (pin: Pin) => Promise<readonly PeerId[]>
-  readonly tracker: Pick<Tracker, 'adopt' | 'owns' | 'unadopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
+  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly uploads: {
     /** See `unchecked-uploads.ts`. */
     completeUnchecked(cid: Cid, options: { readonly isOfCustomer: boolean } & Abortable): Promise<void>
@@ -142,19 +142,12 @@ export class Pins {
     if (!options.isUploaded) return this.#pin(cid, options)
     const { turn } = options
     const retained = tracker.retain(cid)
-    let isAdoptedAhead = false
-    const settle = async (isLeftToKubo: boolean) => {
-      try {
-        // Kubo's pin may have been a manual one that no sweep has seen yet.
-        if (isLeftToKubo && isAdoptedAhead && (await this.#parts.pinset.get(cid)) === undefined) await tracker.unadopt(cid)
-      } finally {
-        retained[Symbol.dispose]()
-      }
+    const settle = async () => {
+      retained[Symbol.dispose]()
       // Other peers may have to hold the pin, or none: then this peer removes its copy.
       await tracker.reconcile(cid)
     }
     try {
-      isAdoptedAhead = turn?.isFirst === false && !(await tracker.owns(cid))
       const isPinned = await tracker.adopt(cid, options.name, options.uploadBegan)
       // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
       if (!isPinned && options.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: options.name ?? '' }, options)
@@ -166,7 +159,7 @@ export class Pins {
     } finally {
       // While an earlier root of the call may fail, this one may be rolled back, so Kubo has to keep its pin.
       if (turn?.isFirst === false) turn.defer(settle)
-      else await settle(false)
+      else await settle()
     }
   }
 

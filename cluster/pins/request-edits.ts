@@ -354,7 +354,8 @@ function asked(
   return {
     user: isEdited ? old.user : (service?.user ?? scope?.name ?? call.author?.name ?? ''),
     name,
-    created: isEdited ? old.created : (call.timestamp ?? wallMs),
+    // A rollback knows its request by the time, so a renewal never has the time of the request that it replaces.
+    created: isEdited ? old.created : (call.timestamp ?? (wallMs === old?.created ? wallMs + 1 : wallMs)),
     meta: service ? (given.metadata ?? {}) : withoutReserved(given.metadata ?? kept?.meta ?? {}),
     origins: given.origins ?? kept?.origins ?? [],
     ...replication,

@@ -57,14 +57,6 @@ export class Ownership {
     return true
   }
 
-  async unadopt(cid: Cid): Promise<void> {
-    await this.#parts.records.updateAll([cid], (_, now) => {
-      this.#parts.scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: false } })
-      this.#restart(cid)
-      return now?.isOurs ? { ...now, isOurs: false, version: 0 } : undefined
-    })
-  }
-
   retain(cid: Cid): Disposable {
     if (this.#parts.scheduler.operations.get(cid)?.pin === null) this.#restart(cid)
     return this.#protect(cid)

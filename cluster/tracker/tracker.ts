@@ -474,14 +474,6 @@ export class KuboTracker implements Tracker {
     return this.#ownership.adopt(cid, requestedName, began)
   }
 
-  async owns(cid: Cid): Promise<boolean> {
-    return (await this.#records.get(cid))?.isOurs === true
-  }
-
-  unadopt(cid: Cid): Promise<void> {
-    return this.#ownership.unadopt(cid)
-  }
-
   retain(cid: Cid): Disposable {
     return this.#ownership.retain(cid)
   }

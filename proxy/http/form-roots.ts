@@ -51,14 +51,16 @@ export class FormRoots {
     const [, entry = '', below] = pathOf(head).split('/', 3)
     if (this.#hasUnnamedFolder || (below !== undefined && entry === this.#entry)) return
     this.#entry = entry
-    if (entry === '' && /^content-type:\s*(application\/x-directory|multipart\/form-data)\s*(;|$)/im.test(head)) this.#hasUnnamedFolder = true
+    if (entry === '' && /^content-type:\s*(application\/x-directory|multipart\/form-data)\s*(;|$)/im.test(head))
+      this.#hasUnnamedFolder = true
     else this.#entries++
   }
 }
 
 /** The path of a part, decoded and cleaned as by Kubo. It begins with a slash, and no other ends it. */
 function pathOf(head: string): string {
-  const [, quoted, bare] = /^content-disposition:.*?;\s*filename(?:\*=[^']*'[^']*'|\s*=\s*)(?:"((?:\\.|[^"\\])*)"|([^;\s]*))/im.exec(head) ?? []
+  const [, quoted, bare] =
+    /^content-disposition:.*?;\s*filename(?:\*=[^']*'[^']*'|\s*=\s*)(?:"((?:\\.|[^"\\])*)"|([^;\s]*))/im.exec(head) ?? []
   const given = quoted ?? bare ?? ''
   const hasBrokenEscape = /%(?![0-9a-f]{2})/i.test(given)
   const decodeByte = (_: string, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16))

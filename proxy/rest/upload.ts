@@ -23,7 +23,7 @@ import { ArchiveForm } from '../kubo/archives/archive-form.ts'
 import { archiveRoots } from '../kubo/archives/archive-roots.ts'
 import { canFinish, findMissingBlock, restorePins } from '../kubo/archives/missing-block.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
-import { rollBack as rollBackPin } from '../kubo/commands/roll-back.ts'
+import { undo } from '../kubo/commands/roll-back.ts'
 import { readLeafFormat } from '../kubo/failover/import-settings.ts'
 import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
 import { UploadLease } from '../kubo/leases/upload-lease.ts'
@@ -111,8 +111,9 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
       const staging = options.pin?.staging
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
       const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, turn, signal: parts.closing })
-      const unstage = async () => removePin(parts, await pinning, staging)
-      turn.onDrop(() => (staging ? unstage().catch(() => {}) : rollBackPin(parts.api, pinning, { stop: parts.closing })))
+      const takeBack = async (pin: AgreedPin) =>
+        void (await (staging ? removePin(parts, pin, staging) : undo(parts.api, pin, parts.closing)))
+      turn.onDrop(() => pinning.then(takeBack, () => {}))
       return pinning.catch(error => Promise.reject(roots.length === 1 && !staging ? storedButNotPinned(error, cid) : error))
     }
     if (options.pin !== null) for await (const pin of sideBySide({ items: () => roots, run, signal })) pins.push(pin)
@@ -219,7 +220,7 @@ class KuboStorage implements Disposable {
       query: options.kubo,
       type,
       signal: ends,
-      admits: this.#meter && (bytes => this.#admits(bytes)),
+      admits: this.#canCutOff ? bytes => this.#admits(bytes) : undefined,
       archives,
       cutOff: this.#cutOff.signal
     })
@@ -230,14 +231,20 @@ class KuboStorage implements Disposable {
   }
 
   #admits(bytes: Buffer): boolean {
-    if (this.#meter?.read(bytes)) return true
-    this.#endUnlessFinishing(this.#meter?.refusal)
+    if (this.#meter === undefined || this.#meter.read(bytes)) return true
+    this.#endUnlessFinishing(this.#meter.refusal)
     return false
   }
 
-  /** Ends a body that Kubo does not have whole. Of a metered one, Kubo's answer is still read, so that no pin escapes the quota. */
+  /** After a cut-off, Kubo names all roots that it has pinned. After a closed connection it does not, and may pin a part of a file. */
+  get #canCutOff(): boolean {
+    const { command, pin } = this.#call.options
+    return this.#meter !== undefined || (command === 'add' && pin !== null)
+  }
+
+  /** Ends a body that Kubo does not have whole. */
   #giveUp(reason: unknown): void {
-    if (!this.#call.body.readableEnded) (this.#meter ? this.#cutOff : this.#stop).abort(reason)
+    if (!this.#call.body.readableEnded) (this.#canCutOff ? this.#cutOff : this.#stop).abort(reason)
     this.#endUnlessFinishing(reason)
   }
 

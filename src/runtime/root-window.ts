@@ -4,7 +4,7 @@
  * - Results come in the order of the items. The first failure in that order ends the call.
  * - Changes are agreed in order, one batch at a time. A batch is whatever has become ready meanwhile, so no root waits for a later one.
  * - Nothing is agreed behind a root that is refused. But a root can also fail later, while it waits for its copies. The roots behind it
- *   are then *dropped*: their work is aborted, and their changes are undone.
+ *   are then *dropped*: their work is aborted, and each undoes its change, unless it is to stay.
  */
 import type { Cid } from '../types.ts'
 import { type Abortable, AbortScope } from './lifetime.ts'
@@ -15,8 +15,6 @@ export interface RootWork<Item, Result> extends Abortable {
   /** Read ahead of the results. An error that it throws counts as the failure of the next item. */
   readonly items: (signal: AbortSignal) => AsyncIterable<Item> | Iterable<Item>
   readonly run: (item: Item, turn: RootTurn) => Promise<Result>
-  /** Whether Kubo keeps its own pins of uploaded roots that are dropped. */
-  readonly leavesPinsToKubo?: (() => boolean) | undefined
   /** Waits until the dropped roots are undone, or less long. Default: until they are. */
   readonly awaitDrop?: (dropping: Promise<unknown>) => Promise<void>
   /** Roots in the window. The default fills one log entry. */
@@ -83,15 +81,14 @@ class RootWindow<Item extends { readonly cid?: Cid | undefined }, Result> implem
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const { leavesPinsToKubo, awaitDrop } = this.#work
+    const { awaitDrop } = this.#work
     this.#isClosed = true
     this.#scope.abort(ended)
     this.#scope[Symbol.dispose]()
     this.#shifted.wake()
     const dropped = this.#roots.filter(({ turn }) => !turn.isFirst)
     if (dropped.length === 0) return
-    const isLeftToKubo = leavesPinsToKubo?.() ?? false
-    const dropping = Promise.allSettled(dropped.map(({ turn, result }) => result.finally(() => turn.drop(isLeftToKubo))))
+    const dropping = Promise.allSettled(dropped.map(({ turn, result }) => result.finally(() => turn.drop())))
     await (awaitDrop?.(dropping) ?? dropping)
   }
 

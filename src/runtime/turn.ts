@@ -16,11 +16,8 @@ export interface Turn {
   whenFirst(): Promise<void>
   /** Passes `change` to `agree` once each earlier root is agreed, or is in the same batch. All roots of a call give equivalent functions. */
   join<Change, Outcome>(change: Change, agree: AgreeBatch<Change, Outcome>): Promise<Outcome>
-  /**
-   * For an upload that is not first: calls `settle` once it is, or once it was dropped and rolled back.
-   * @param settle gets `true` if Kubo is to keep its own pin, as if the cluster had never seen the root
-   */
-  defer(settle: (isLeftToKubo: boolean) => Promise<void>): void
+  /** For an upload that is not first: calls `settle` once it is, or once it was dropped and that has been handled. */
+  defer(settle: () => Promise<void>): void
 }
 
 interface Joined extends PromiseWithResolvers<unknown> {
@@ -40,7 +37,7 @@ export class RootTurn implements Turn {
   readonly #onChange: () => void
   readonly #first = Promise.withResolvers<void>()
   #undo: (() => Promise<void>) | undefined
-  #settle: ((isLeftToKubo: boolean) => Promise<void>) | undefined
+  #settle: (() => Promise<void>) | undefined
 
   constructor(signal: AbortSignal, onChange: () => void) {
     this.signal = signal
@@ -59,7 +56,7 @@ export class RootTurn implements Turn {
     return joined.promise as Promise<Outcome>
   }
 
-  defer(settle: (isLeftToKubo: boolean) => Promise<void>): void {
+  defer(settle: () => Promise<void>): void {
     this.#settle = settle
   }
 
@@ -77,11 +74,11 @@ export class RootTurn implements Turn {
   async becomeFirst(): Promise<void> {
     this.isFirst = true
     this.#first.resolve()
-    await this.#settle?.(false)
+    await this.#settle?.()
   }
 
-  async drop(isLeftToKubo: boolean): Promise<void> {
+  async drop(): Promise<void> {
     await this.#undo?.()
-    await this.#settle?.(isLeftToKubo)
+    await this.#settle?.()
   }
 }

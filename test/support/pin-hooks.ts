@@ -36,8 +36,6 @@ export const withoutFeatures = {
 
 export const idleTracker: PinsParts['tracker'] = {
   adopt: async () => true,
-  owns: async () => false,
-  unadopt: async () => {},
   reconcile: async () => {},
   keep: async () => {},
   skipProvide() {},

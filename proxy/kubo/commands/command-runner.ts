@@ -228,13 +228,15 @@ export class CommandRunner {
     // the client's encoding. With another base, Kubo would name a root as version 1 that it pins as version 0. And Kubo must not
     // hit a `timeout` between removing a pin and making it again.
     const secret = this.#settings.hasOwnSecrets ? ['api-auth'] : []
+    const { kuboFlags = [] } = upload
     const own = ['silent', 'encoding', 'enc', 'cid-base', 'upgrade-cidv0-in-output', 'flotilla-wait', 'timeout', ...secret]
-    const query = changedQuery(call.query, own, [['encoding', 'json']])
+    const query = changedQuery(
+      call.query,
+      [...own, ...kuboFlags],
+      [['encoding', 'json'], ...kuboFlags.map(name => [name, 'true'] as const)]
+    )
     const [, ...given] = this.#heads.request(head, ports).split(/(?<=\n)/)
-    const fields =
-      meter || archives
-        ? ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
-        : given
+    const fields = ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
     const hasHost = headerOf(head.headers, 'host') !== undefined
     using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, { ...pin, caller }) : undefined
     const permit = lease?.permit

@@ -6,9 +6,9 @@
  * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
 import type { Socket } from 'node:net'
-import { type ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import { type ClusterError, isFault } from '../../../src/errors.ts'
 import { AbortScope, aborted } from '../../../src/runtime/lifetime.ts'
-import type { Cid } from '../../../src/types.ts'
+import type { Cid, PinOptions } from '../../../src/types.ts'
 import { FormRoots } from '../../http/form-roots.ts'
 import { afterBody, reverseProxyOf } from '../../http/reverse-proxy.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
@@ -25,21 +25,23 @@ import { formOf } from './arguments.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
 import { sendHeartbeats } from './heartbeats.ts'
+import { KuboRoots } from './kubo-roots.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
 import { type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
-interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry' | 'pin'> {
+interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
+  /** For the pin of each root. */
+  readonly pin: PinOptions
   readonly exchange: Exchange
   /** A connection to Kubo, for this upload alone. */
   readonly upstream: Socket
-  /** The request head for Kubo. */
+  /** The request head for Kubo. It must announce a chunked body. */
   readonly head: string
   /** Translates Kubo's response head for the client. */
   readonly toClient: (responseHead: string) => string
   /** Kubo with the rights of this peer. */
   readonly node: Pick<Upstream, 'text' | 'unreachable'>
   readonly abandoned: AbandonedUploads
-  /** With one of these two, `head` must announce a chunked body. */
   readonly meter: UploadMeter | undefined
   readonly archives: ArchiveForm | undefined
   readonly tap: UploadTap | undefined
@@ -48,52 +50,54 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry' | '
   readonly fits: (bytes: number) => boolean
   /** How long Kubo may wait for a block that an archive lacks. */
   readonly pinTimeoutMs: number
-  /** Whether the caller has a prefix. It cannot remove pins that only Kubo has, and no quota counts them. */
+  /** Whether the caller has a prefix. */
   readonly isCustomer: boolean
   /** Called if Kubo is lost. @returns whether another member takes the call, so that no response must be written */
   readonly handOver: (outage: ClusterError) => boolean
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
-  const uploadBegan = Date.now()
-  const { upstream, exchange, signal, abandoned, meter, archives, lease } = parts
-  const watchImport = () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives))
-  const sent = meter || archives ? sendInChunks(parts, watchImport) : sendBody(parts)
-  /** Roots that Kubo pins, and that the cluster has not taken over. */
-  const roots = new Set<Cid>()
+  const { upstream, exchange, signal, abandoned, archives, lease, tap } = parts
+  const sent = sendBody(parts, () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives)))
+  const roots = new KuboRoots(parts, { pin: parts.pin, isUnchecked: upload.isUnchecked, mayKeep: mayKeepRoots(upload, parts) })
   const rootOf = upload.rootFinder(sent.form)
   const onLine = (line: string) => {
     lease?.onLine(line)
     const cid = rootOf(JSON.parse(line))
-    if (!releasesRoots(upload, parts)) return
     if (cid !== undefined) roots.add(cid)
   }
-  const onRoot = (cid: Cid) => {
-    roots.delete(cid)
-    parts.tap?.onRoot(cid)
-  }
-  const leavesPinsToKubo = () => !releasesRoots(upload, parts)
-  const endBody = () => {
-    sent.cutOff?.()
-    return sent.isWhole || sent.cutOff !== undefined
-  }
-  const answer = new UploadAnswer({ upstream, response: exchange.response, signal, endBody, onLine, onSucceeded: () => lease?.onStored() })
+  const onRoot = (cid: Cid) => tap?.onRoot(cid)
+  const hasPinned = async (cid: Cid) => parts.meter?.refusal === undefined && (await isPinnedInKubo(parts, cid))
+  const { response } = exchange
+  const answer = new UploadAnswer({ upstream, response, signal, endBody: sent.cutOff, onLine, onSucceeded: () => lease?.onStored() })
   try {
-    await sendAnswer(upload, { ...parts, uploadBegan, isUnchecked: upload.isUnchecked, onRoot, leavesPinsToKubo }, answer, sent)
+    await sendAnswer(upload, { ...parts, roots, onRoot, hasPinned }, answer, sent)
   } finally {
-    if (releasesRoots(upload, parts) && (roots.size > 0 || !answer.isWhole))
-      abandoned.take(answer, () => release({ ...parts, uploadBegan }, roots))
-    else if (signal.aborted && sent.isWhole) abandoned.take(answer)
+    const settle = async (): Promise<void> => {
+      // A Kubo that has broken off may have lost the blocks of the roots that it has named.
+      if (!answer.hasReachedEnd) roots.discard()
+      await roots.settle()
+    }
+    if (roots.hasLeftovers || !answer.isWhole) abandoned.take(answer, settle)
     else answer[Symbol.dispose]()
   }
 }
 
 /**
- * Whether Kubo's pins of a failed upload are removed, because its client cannot know or remove them. A frozen Kubo makes such pins when it
- * continues. An unchecked pin is always removed, because it may fail every garbage collection.
+ * Whether the roots of a failed upload become pins although its client was not told of them. Those of a customer would use up its quota.
+ * Unchecked ones may fail every garbage collection, and those of a relayed upload may not have the CIDs that its own Kubo would give.
  */
-function releasesRoots({ isUnchecked }: Upload, { isCustomer, checkEntry, signal }: ForwardParts): boolean {
-  return isUnchecked || isCustomer || checkEntry !== undefined || isFault(signal.reason, 'kubo_unreachable')
+function mayKeepRoots({ isUnchecked }: Upload, { isCustomer, checkEntry }: ForwardParts): boolean {
+  return !isUnchecked && !isCustomer && checkEntry === undefined
+}
+
+async function isPinnedInKubo({ node, signal }: ForwardParts, cid: Cid): Promise<boolean> {
+  try {
+    await node.text('pin/ls', { query: new URLSearchParams({ arg: cid, type: 'recursive' }), signal })
+    return true
+  } catch {
+    return false
+  }
 }
 
 /**
@@ -121,58 +125,34 @@ async function endIfIncomplete(parts: ForwardParts, archives: ArchiveForm): Prom
   await restorePins(api, archives)
 }
 
-/** Has this peer remove Kubo's pins of these roots, unless the cluster wants them. */
-async function release({ api, log, call, uploadBegan }: UploadContext, roots: ReadonlySet<Cid>): Promise<void> {
-  // By this name the peer recognises a pin of its own that the upload has renamed.
-  const name = call.text('pin-name')
-  for (const cid of roots) {
-    // No pin has this version, so the cluster changes nothing.
-    await api.pin(cid, { isUploaded: true, uploadBegan, version: -1, ...(name && { name }) }).catch(error => {
-      if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
-    })
-  }
-}
-
 interface SentBody {
   readonly form: FormRoots
   readonly isWhole: boolean
-  /** Has Kubo fail instead of storing the rest. Only a body in the proxy's own chunks can be cut off. */
-  readonly cutOff?: () => void
+  /** Has Kubo fail instead of storing the rest, unless it has got the whole body. It still names the roots that it has pinned. */
+  readonly cutOff: () => void
 }
 
-/** Streams the body. Once Kubo has closed the connection, the rest is discarded. */
-function sendBody({ exchange, call, upstream, head, tap, lease, fits }: ForwardParts): SentBody {
-  const sent = { form: formRootsOf({ exchange, call }), isWhole: false }
-  upstream.write(head, 'latin1')
-  upstream.on('drain', () => exchange.resumeBody())
-  upstream.on('close', () => exchange.resumeBody())
-  exchange.consumeBody({
-    content: bytes => {
-      if (call.name === 'add') sent.form.read(bytes)
-      tap?.read(bytes)
-      lease?.read(bytes)
-    },
-    raw: bytes => upstream.destroyed || !fits(bytes.length) || upstream.write(bytes),
-    end: isWhole => {
-      sent.isWhole = isWhole
-      if (!isWhole) upstream.end()
-    }
-  })
-  return sent
-}
-
-/** As {@link sendBody}, in chunks of its own, so that it decides where and how the body ends. */
-function sendInChunks({ exchange, call, upstream, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
+/**
+ * Streams the body in chunks of its own, so that it decides where and how the body ends. Once Kubo has closed the connection, the rest is
+ * discarded.
+ */
+function sendBody({ exchange, call, upstream, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
   let hasEnded = false
+  const send = (...pieces: readonly (string | Buffer)[]): void => {
+    // What is sent in one turn leaves together. Kubo resets a connection on which bytes arrive after its error.
+    upstream.cork()
+    process.nextTick(() => upstream.uncork())
+    for (const piece of pieces) upstream.write(piece, 'latin1')
+  }
   const end = (isWhole: boolean) => {
     if (hasEnded) return
     hasEnded = true
     // Kubo notices by itself that an archive is cut off, and after a broken chunk it would not notice a disconnect.
-    if (!upstream.destroyed) upstream.write(isWhole || archives ? lastChunk : brokenChunk)
+    if (!upstream.destroyed) send(isWhole || archives ? lastChunk : brokenChunk)
     onEnd()
   }
   const sent = { form: formRootsOf({ exchange, call }), isWhole: false, cutOff: () => end(false) }
-  upstream.write(head, 'latin1')
+  send(head)
   upstream.on('drain', () => exchange.resumeBody())
   upstream.on('close', () => exchange.resumeBody())
   exchange.consumeBody({
@@ -182,7 +162,7 @@ function sendInChunks({ exchange, call, upstream, head, meter, archives, tap, le
       const bytes = archives?.read(received) ?? received
       if (bytes.length === 0) return
       if (call.name === 'add') sent.form.read(bytes)
-      upstream.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from('\r\n')]))
+      send(`${bytes.length.toString(16)}\r\n`, bytes, '\r\n')
       tap?.read(bytes)
       lease?.read(bytes)
     },
@@ -233,8 +213,6 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
     if (!answer.isWhole) throw brokenOff()
     output.end()
   } catch (error) {
-    // A body that cannot be cut off must reach its end, or Kubo would not name all roots that it pins.
-    if (releasesRoots(upload, parts) && sent.cutOff === undefined) for await (const _ of answer.lines());
     if (!isHandedOver(error)) output.breakOff(pinError(error))
   }
 }

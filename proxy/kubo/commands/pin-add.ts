@@ -107,14 +107,14 @@ async function pinOne(
   // Not aborted when the client leaves: a change can only be undone when its outcome is known.
   const pinning = api.pin(cid, { ...options, signal: tasks.signal })
   // An argument behind the one that fails never keeps trying.
-  turn?.onDrop(() => rollBack(api, pinning, { stop: tasks.signal }))
+  turn?.onDrop(() => rollBack(api, pinning, { tasks }))
   try {
     await unlessAborted(pinning, signal)
     turn?.pass()
     await waitForPeers(context, cid, onProgress)
   } catch (error) {
     const isGone = signal.aborted
-    await awaitRollback(tasks, rollBack(api, pinning, { keepsNew: isGone && keepsTrying, stop: tasks.signal }), answerWithinMs)
+    await awaitRollback(tasks, rollBack(api, pinning, { keepsNew: isGone && keepsTrying, tasks }), answerWithinMs)
     // If the call is cut short before the answer has begun, Kubo's error names the step.
     if (isGone && !context.answer.hasBegun) throw kuboError(`pin: ${messageOf(error)}`)
     throw pinError(error)

@@ -151,7 +151,8 @@ async function* ofArguments(context: CommandContext, type: string): AsyncGenerat
 async function indirectType({ kubo, call, signal }: CommandContext, cid: Cid): Promise<string | undefined> {
   try {
     const { cidBase } = call
-const base: Record<string, string> = cidBase === null ? {} : { 'cid-base': cidBase.name, 'upgrade-cidv0-in-output': String(cidBase.upgrades) }
+    const base: Record<string, string> =
+      cidBase === null ? {} : { 'cid-base': cidBase.name, 'upgrade-cidv0-in-output': String(cidBase.upgrades) }
     const answer = (await kubo.json('pin/ls', { arg: cid, type: 'indirect', ...base }, signal)) as {
       Keys?: Record<string, { Type: string }>
     }

@@ -129,11 +129,11 @@ export const table: Readonly<Record<string, Command>> = {
     right: 'pin',
     isAllowedWithPrefix: true,
     does: 'With `pin`, each block becomes a pin of the cluster before its line is sent, once [the blocks that it links to](pins.md#garbage-collection) are fetched. Without it, the call passes to Kubo.',
-    options: { pin: ['flag'] },
+    options: { pin: ['flag'], 'allow-big-block': ['flag'] },
     isForCluster: call => call.flag('pin', false),
     arguments: 'files',
     upload: blockPut,
-    kuboOptions: ['cid-codec', 'mhtype', 'mhlen', 'format', 'f', 'allow-big-block']
+    kuboOptions: ['cid-codec', 'mhtype', 'mhlen', 'format', 'f']
   },
   'dag/put': {
     right: 'pin',

@@ -18,8 +18,8 @@ interface UploadAnswerParts {
   readonly upstream: Socket
   readonly response: ResponseWriter
   readonly signal: AbortSignal
-  /** Called when the call is given up. @returns whether the body has an end that Kubo will answer */
-  readonly endBody: () => boolean
+  /** Called when the call is given up. It gives the body an end that Kubo will answer. */
+  readonly endBody: () => void
   /** Gets every line as it arrives, also after the call was given up. */
   readonly onLine: (line: string) => void
   /** Called as soon as the answer has ended without an error, however many of its lines still wait. */
@@ -42,7 +42,9 @@ export class UploadAnswer implements Disposable {
   /** The call is over, and the rest of the answer is dropped. */
   #isAbandoned = false
   readonly #ended = Promise.withResolvers<void>()
-  /** The answer has come to its end. */
+  /** Kubo has answered to the end, also if the call was over by then. */
+  hasReachedEnd = false
+  /** The answer has come to its end during the call. */
   isWhole = false
   /** Why the connection or the call ended early. */
   error: unknown
@@ -61,6 +63,7 @@ export class UploadAnswer implements Disposable {
       content: bytes => this.#take(bytes),
       end: trailers => {
         this.#trailers = trailers
+        this.hasReachedEnd = true
         this.isWhole = !this.#isAbandoned
         if (this.isClean && !this.#isRefusal) onSucceeded()
         this.#end()
@@ -88,7 +91,7 @@ export class UploadAnswer implements Disposable {
 
   /** Drops the rest of the answer. */
   abandon(): void {
-    if (!this.#endBody()) return void this.#upstream.destroy()
+    this.#endBody()
     this.#isAbandoned = true
     this.#lines = []
     this.#end()

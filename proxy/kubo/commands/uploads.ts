@@ -9,13 +9,15 @@ import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
 import { parseCid, tryCid } from '../../../src/text/codec.ts'
 import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
-import type { Cid, PinOptions } from '../../../src/types.ts'
+import type { Cid } from '../../../src/types.ts'
 import type { FormRoots } from '../../http/form-roots.ts'
+import { kuboError } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import { cidText } from './cid-text.ts'
 import { xmlText } from './command-answer.ts'
 import { type CallContext, waitForPeers } from './context.ts'
-import { awaitRollback, rollBack } from './roll-back.ts'
+import type { KuboRoots } from './kubo-roots.ts'
+import { awaitRollback } from './roll-back.ts'
 import type { UploadAnswer } from './upload-answer.ts'
 
 /** A command that takes files. */
@@ -26,6 +28,8 @@ export interface Upload {
   rootFinder(form: FormRoots): (line: Line) => Cid | undefined
   /** The files are CAR archives. To pin their roots, Kubo fetches the blocks that they lack. */
   readonly takesArchives?: boolean
+  /** Flags that are switched on for Kubo, whatever the client says. */
+  readonly kuboFlags?: readonly string[]
   /** Kubo pins the roots without decoding what they link to. */
   readonly isUnchecked?: boolean | undefined
   /** A line as Kubo prints it with `encoding=text`, and with `encoding=xml`. */
@@ -33,15 +37,12 @@ export interface Upload {
   xml(line: Line): string
 }
 
-export interface UploadContext extends CallContext, Pick<Upload, 'isUnchecked'> {
-  /** For the pin of each root. */
-  readonly pin?: PinOptions
-  /** Unix milliseconds. */
-  readonly uploadBegan: number
+export interface UploadContext extends CallContext {
+  readonly roots: KuboRoots
   /** Called when the cluster takes over Kubo's pin of a root. */
-  readonly onRoot?: (cid: Cid) => void
-  /** Whether Kubo keeps its own pins of the roots behind a failure. */
-  readonly leavesPinsToKubo?: () => boolean
+  readonly onRoot: (cid: Cid) => void
+  /** Whether Kubo has pinned the last root that it named before its error, of a body that it got as it was sent. */
+  readonly hasPinned: (cid: Cid) => Promise<boolean>
   /** Gets each file and folder of `add`, before its root is pinned. If it throws, the upload fails. */
   readonly checkEntry?: ((path: string, cid: string) => void) | undefined
 }
@@ -71,6 +72,10 @@ interface Root {
   readonly PinErrorMsg?: string
 }
 
+const blockBytesMax = 2 << 20
+const blockTooLarge =
+  "produced block is over 2MiB: big blocks can't be exchanged with other peers. consider using UnixFS for automatic chunking of bigger files, or pass --allow-big-block to override"
+
 /** A line as the client has asked for it. @param line of Kubo's JSON, with its line end, and with each CID as Kubo pins it */
 export function uploadLine(upload: Upload, { format, cidBase }: Pick<Call, 'format' | 'cidBase'>, line: string): string {
   // Where Kubo writes a CID as a link, only the text form has the client's base.
@@ -86,6 +91,7 @@ export function withoutPins(upload: Upload): Upload {
   return {
     ...upload,
     takesArchives: false,
+    kuboFlags: [],
     async *lines({ call }, answer) {
       for await (const line of answer.lines()) if (!call.flag('silent', false)) yield line
     },
@@ -96,7 +102,7 @@ export function withoutPins(upload: Upload): Upload {
 export const add: Upload = {
   async *lines(context, answer, form) {
     const { call } = context
-    const lines = pinRoots(context, addedEntries(context, answer, form), { name: call.text('pin-name') })
+    const lines = pinRoots(context, addedEntries(context, answer, form))
     for await (const line of lines) if (!call.flag('silent', false)) yield line
   },
   rootFinder(form) {
@@ -112,8 +118,13 @@ export const add: Upload = {
 
 export const blockPut: Upload = {
   isUnchecked: true,
-  lines: (context, answer, form) => pinRoots(context, entriesOf(blockPut, answer.lines(), form)),
-  rootFinder: () => ({ Key = '' }) => tryCid(Key),
+  // Kubo would pin a block that is too large, and then fail without naming it. So the proxy checks the size.
+  kuboFlags: ['allow-big-block'],
+  lines: (context, answer, form) => pinRoots(context, entriesOf(blockPut, withinBlockLimit(answer.lines(), context.call), form)),
+  rootFinder:
+    () =>
+    ({ Key = '' }) =>
+      tryCid(Key),
   text: ({ Key }) => `${Key}\n`,
   xml: ({ Key = '', Size = '' }) => element('BlockStat', fields({ Key, Size }))
 }
@@ -126,7 +137,10 @@ export const dagPut: Upload = {
     for await (const line of answer.lines()) held.push(line)
     if (answer.isClean) yield* pinRoots(context, entriesOf(dagPut, held, form))
   },
-  rootFinder: () => ({ Cid }) => tryCid(Cid?.['/'] ?? ''),
+  rootFinder:
+    () =>
+    ({ Cid }) =>
+      tryCid(Cid?.['/'] ?? ''),
   text: ({ Cid }) => `${Cid?.['/']}\n`,
   xml: ({ Cid }) => element('OutputObject', fields({ Cid: Cid?.['/'] ?? '' }))
 }
@@ -135,10 +149,13 @@ export const dagImport: Upload = {
   takesArchives: true,
   // A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow.
   lines: (context, answer, form) =>
-    pinRoots(context, entriesOf(dagImport, answer.lines(), context.call, form), {
+    pinRoots(context, entriesOf(dagImport, answer.lines(), form), {
       failedLine: (line, error) => line.replace('"PinErrorMsg":""', `"PinErrorMsg":${JSON.stringify(messageOf(error))}`)
     }),
-  rootFinder: () => ({ Root }) => (Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? '')),
+  rootFinder:
+    () =>
+    ({ Root }) =>
+      Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? ''),
   text({ Stats, Root }) {
     if (Stats) return `Imported ${Stats.BlockCount} blocks (${Stats.BlockBytesCount} bytes)\n`
     return `Pinned root\t${Root?.Cid?.['/']}\t${Root?.PinErrorMsg ? `FAILED: ${Root.PinErrorMsg}` : 'success'}\n`
@@ -147,6 +164,14 @@ export const dagImport: Upload = {
     const { Cid, PinErrorMsg = '' } = Root ?? {}
     const content = Stats ? element('Stats', fields({ ...Stats })) : element('Root', fields({ Cid: Cid?.['/'] ?? '', PinErrorMsg }))
     return element('CarImportOutput', content)
+  }
+}
+
+/** @throws ClusterError with Kubo's message, at the first block that is too large */
+async function* withinBlockLimit(lines: AsyncIterable<string>, call: Call): AsyncGenerator<string, void, undefined> {
+  for await (const line of lines) {
+    if (Number((JSON.parse(line) as Line).Size) > blockBytesMax && !call.flag('allow-big-block', false)) throw kuboError(blockTooLarge)
+    yield line
   }
 }
 
@@ -159,10 +184,10 @@ async function* entriesOf(
   for await (const line of lines) yield { line, cid: rootOf(JSON.parse(line) as Line) }
 }
 
-/** Kubo pins a root of `add` when the next entry begins or the answer ends. Until then that root is held back. */
+/** Kubo pins a root of `add` when the next entry begins or the answer ends. Until then that root is held back, and after an error Kubo is asked. */
 async function* addedEntries(context: UploadContext, answer: UploadAnswer, form: FormRoots): AsyncGenerator<Entry, void, undefined> {
   const rootOf = add.rootFinder(form)
-  let held: (Entry & { readonly of: string }) | null = null
+  let held: (Entry & { readonly cid: Cid; readonly of: string }) | null = null
   for await (const line of answer.lines()) {
     const read = JSON.parse(line) as Line
     const { Name = '', Hash = '' } = read
@@ -175,7 +200,9 @@ async function* addedEntries(context: UploadContext, answer: UploadAnswer, form:
     if (cid === undefined) yield { line }
     else held = { line, cid, of: Name }
   }
-  if (held && answer.isClean) yield held
+  if (held === null || !answer.isWhole) return
+  if (answer.isClean || (await context.hasPinned(held.cid))) yield held
+  else context.roots.discard()
 }
 
 /**
@@ -185,12 +212,12 @@ async function* addedEntries(context: UploadContext, answer: UploadAnswer, form:
 function pinRoots(
   context: UploadContext,
   entries: AsyncIterable<Entry>,
-  { name = '', failedLine }: { readonly name?: string | undefined; readonly failedLine?: (line: string, error: unknown) => string } = {}
+  { failedLine }: { readonly failedLine?: (line: string, error: unknown) => string } = {}
 ): AsyncGenerator<string, void, undefined> {
-  const { signal, tasks, leavesPinsToKubo } = context
+  const { signal, tasks } = context
   const run = async ({ line, cid }: Entry, turn: RootTurn): Promise<string> => {
     try {
-      if (cid !== undefined) await pinRoot(context, { cid, name, turn })
+      if (cid !== undefined) await pinRoot(context, cid, turn)
       return line
     } catch (error) {
       if (failedLine === undefined) throw error
@@ -198,29 +225,13 @@ function pinRoots(
       return failedLine(line, error)
     }
   }
-  return sideBySide({ items: () => entries, run, leavesPinsToKubo, awaitDrop: dropping => awaitRollback(tasks, dropping), signal })
+  return sideBySide({ items: () => entries, run, awaitDrop: dropping => awaitRollback(tasks, dropping), signal })
 }
 
-/** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
-async function pinRoot(
-  context: UploadContext,
-  { cid, name, turn }: { readonly cid: Cid; readonly name: string; readonly turn: RootTurn }
-): Promise<void> {
-  const { api, tasks, onRoot, uploadBegan, isUnchecked } = context
+async function pinRoot(context: UploadContext, cid: Cid, turn: RootTurn): Promise<void> {
   const { signal } = turn
-  onRoot?.(cid)
-  const pinning = api.pin(cid, {
-    ...context.pin,
-    existing: 'renew',
-    isUploaded: true,
-    isUnchecked,
-    uploadBegan,
-    mode: 'recursive',
-    ...(name !== '' && { name }),
-    turn,
-    signal
-  })
-  turn.onDrop(() => rollBack(api, pinning, { stop: tasks.signal }))
+  context.onRoot(cid)
+  const pinning = context.roots.pin(cid, turn)
   // The cluster asks Kubo about its pin, and a frozen Kubo would hold up the end of the call.
   await unlessAborted(pinning, signal).catch(error => Promise.reject(storedButNotPinned(error, cid)))
   turn.pass()

@@ -19,7 +19,8 @@ test('a folder whose cleaned name is empty is the only root', () => {
 })
 
 test('other names with dots, and files without a name, hide no root', () => {
-  for (const filename of ['...', '.a', '%2e%']) assert.deepEqual(rootsAmong([filename, 'b'], [{ filename, type }, { filename: 'b' }]), [filename, 'b'])
+  for (const filename of ['...', '.a', '%2e%'])
+    assert.deepEqual(rootsAmong([filename, 'b'], [{ filename, type }, { filename: 'b' }]), [filename, 'b'])
   assert.deepEqual(rootsAmong(['Qm', 'b'], [{ filename: '.' }, { filename: 'b' }]), ['Qm', 'b'])
 })
 

@@ -8,7 +8,8 @@ test('a base makes version 1 of version 0, and changes no bytes', () => {
   assert.equal(cidText(old, null), old)
   const base32 = cidText(old, { name: 'base32', upgrades: true })
   assert.match(base32, /^bafybei/)
-  for (const name of ['base16', 'base36', 'base58btc', 'base64url']) assert.equal(parseCid(cidText(old, { name, upgrades: true })), parseCid(base32), name)
+  for (const name of ['base16', 'base36', 'base58btc', 'base64url'])
+    assert.equal(parseCid(cidText(old, { name, upgrades: true })), parseCid(base32), name)
 })
 
 test('bases by the names that Kubo knows', () => {

@@ -218,8 +218,41 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     assert.equal(state.isCutOff, false, ending)
     gate.resolve()
     await until('Kubo is done', () => state.isDone)
-    assert.equal((await cluster.pinset()).size, 0, 'no client got its line')
+    await until('the cluster has the pin that Kubo has made', async () => (await cluster.pinset()).has(a))
   }
+})
+
+test('the last root before an error of Kubo is named and pinned, if Kubo has pinned it', async () => {
+  const fails: Scripted = async (request, response) => {
+    for await (const _ of request);
+    response.writeHead(200, { 'content-type': 'application/json', trailer: 'X-Stream-Error' })
+    response.write(`${JSON.stringify({ Name: 'x', Hash: a, Size: '1' })}\n`)
+    response.addTrailers({ 'X-Stream-Error': 'a bad part' })
+    response.end()
+  }
+  for (const isPinned of [true, false]) {
+    const cluster = await testCluster()
+    await using kubo = await ScriptedKubo.start({ add: fails, ...(isPinned && { 'pin/ls': says({ Keys: { [a]: {} } }) }) })
+    await using proxy = await openTestIpfsProxy(cluster, kubo)
+    const { answers } = await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })
+    assert.match(String(answers[0]?.body), isPinned ? /^\{"Name":"x".*\n\{"Message":"a bad part"/ : /^\{"Message":"a bad part"/)
+    assert.equal((await cluster.pinset()).has(a), isPinned)
+  }
+})
+
+test('Kubo keeps no pin of a block that is too large', async () => {
+  const cluster = await testCluster()
+  const model = cluster.member(0).kubo
+  const puts: Scripted = async (request, response, query) => {
+    await model.client().pin({ cid: a, mode: 'recursive', name: '' })
+    if (query.get('allow-big-block') === 'true') return says({ Key: a, Size: 3 << 20 })(request, response, query)
+    response.writeHead(500, { 'content-type': 'application/json' }).end('{"Message":"produced block is over 2MiB","Code":0,"Type":"error"}')
+  }
+  await using kubo = await ScriptedKubo.start({ 'block/put': puts })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  assert.match((await call(proxy, 'block/put?pin=true', { body: form('x') })).text, /produced block is over 2MiB/)
+  await until("Kubo's pin is removed", () => !model.pins.has(a))
+  assert.equal((await call(proxy, 'block/put?pin=true&allow-big-block=true', { body: form('x') })).status, 200)
 })
 
 test('a refusal of Kubo is passed on unchanged', async () => {

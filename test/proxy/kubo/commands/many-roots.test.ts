@@ -1,6 +1,8 @@
 /** Calls with many roots: they are worked on side by side, and a failure leaves what it would if they were taken one after another. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { aborted } from '../../../../src/runtime/lifetime.ts'
 import type { RootTurn } from '../../../../src/runtime/turn.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
@@ -106,7 +108,7 @@ test('an argument is rolled back although the cluster has given it other holders
   await until('both are rolled back', async () => (await pinned(cluster)).size === 0)
 })
 
-test('Kubo keeps its own pins of the roots behind one that gets no copy, unless they are of a customer', async () => {
+test('the uploaded roots behind one that gets no copy stay pinned, and those of a customer leave Kubo too', async () => {
   for (const isCustomer of [false, true]) {
     const cluster = await testCluster()
     const { token } = await cluster.addToken('ann', { prefix: 'ann/' })
@@ -122,11 +124,74 @@ test('Kubo keeps its own pins of the roots behind one that gets no copy, unless 
     }
     const text = await upload.send(proxy.port, isCustomer ? [`Authorization: Bearer ${token.reveal()}`] : [])
     assert.ok(text.startsWith(`${upload.lines[0]}{"Message":"no copy. ${b} is stored`), text)
-    await until('the last root is rolled back', async () => !(await pinned(cluster)).has(c))
-    assert.deepEqual(await pinned(cluster), new Set([a, b]))
     const { pins } = cluster.member(0).kubo
-    const isManual = async () => (await cluster.status(c, { local: true, manual: true })).manualPinPeers?.length === 1
-    await until("Kubo's pin is removed, or a manual one", async () => (isCustomer ? !pins.has(c) : isManual()))
+    if (isCustomer) await until("Kubo's pin of the last root is removed", () => !pins.has(c))
+    await cluster.settled()
+    assert.deepEqual(await pinned(cluster), new Set(isCustomer ? [a, b] : [a, b, c]))
+  }
+})
+
+// Evidence for: IPFS proxy, several roots
+test('all roots that Kubo has pinned for an interrupted upload become pins, which pin/rm removes', async () => {
+  const cluster = await testCluster()
+  // Some of them never enter the window.
+  const cids = many(130)
+  await using kubo = await ScriptedKubo.start({ add: uploadOf(cluster, cids).add })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const model = cluster.member(0).kubo
+  for (const cid of cids) await model.client().pin({ cid, mode: 'recursive', name: '' })
+  const client = new AbortController()
+  const { follow } = cluster
+  cluster.follow = async function* (cid, options) {
+    client.abort()
+    await aborted(options?.signal ?? assert.fail())
+    yield* follow(cid, options)
+  }
+  const body = new FormData()
+  body.append('file', new Blob(['x']), 'x')
+  await assert.rejects(call(proxy, 'add', { body, signal: client.signal }))
+  await until('all roots are pins', async () => (await pinned(cluster)).size === cids.length)
+  assert.equal((await call(proxy, `pin/rm?${args(cids)}`)).status, 200)
+  await until('Kubo has no pin', () => model.pins.size === 0)
+})
+
+test('Kubo keeps no pin of the uploaded roots behind one that is refused', async () => {
+  const cluster = await testCluster()
+  const upload = uploadOf(cluster, [a, b, c, d])
+  await using kubo = await ScriptedKubo.start({ add: upload.add })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  await cluster.deny(b, { reason: 'a complaint' })
+  await upload.send(proxy.port)
+  await until('Kubo has only the first root', () => [...cluster.member(0).kubo.pins.keys()].join() === a)
+  assert.deepEqual(await pinned(cluster), new Set([a]))
+})
+
+// Evidence for: IPFS proxy, several roots
+test('an argument of two calls that fail is rolled back, at any members and in any order, unless a third has pinned it', async () => {
+  const cluster = await testCluster({ peers: 2 })
+  await using kubo = await ScriptedKubo.start()
+  await using one = await openTestIpfsProxy(cluster, kubo)
+  await using other = await openTestIpfsProxy(cluster.member(1).peer, kubo)
+  const nameOf = async (cid: Cid) => (await cluster.pinset()).get(cid)?.name
+  for (const order of ['first ends first', 'second ends first', 'a third succeeds']) {
+    const shared = testCid(order)
+    /** @returns a function that ends the call */
+    const begin = async (proxy: typeof one, name: string): Promise<() => Promise<void>> => {
+      const absent = testCid(`${order} ${name}`)
+      cluster.hold(absent)
+      const client = new AbortController()
+      call(proxy, `pin/add?name=${name}&${args([absent, shared])}`, { signal: client.signal }).catch(() => {})
+      await until('the shared argument is agreed', async () => (await nameOf(shared)) === name)
+      return async () => {
+        client.abort()
+        await until('the call is rolled back', async () => (await nameOf(absent)) === undefined)
+      }
+    }
+    const ends = [await begin(one, 'first'), await begin(other, 'second')]
+    if (order === 'a third succeeds') await call(one, `pin/add?name=first&arg=${shared}`)
+    for (const end of order === 'second ends first' ? ends.toReversed() : ends) await end()
+    if (order === 'a third succeeds') await sleep(500)
+    await until(order, async () => (await nameOf(shared)) === (order === 'a third succeeds' ? 'first' : undefined))
   }
 })
 

@@ -20,5 +20,8 @@ test('lines of uploads are printed as Kubo prints them', () => {
 })
 
 test('XML escapes what a name may hold', () => {
-  assert.match(uploadLine(add, { format: 'xml', cidBase: null }, '{"Name":"<&>","Hash":"Qm","Size":"9"}\n'), /^<AddEvent><Name>&lt;&amp;&gt;<\/Name><Hash>Qm<\/Hash>/)
+  assert.match(
+    uploadLine(add, { format: 'xml', cidBase: null }, '{"Name":"<&>","Hash":"Qm","Size":"9"}\n'),
+    /^<AddEvent><Name>&lt;&amp;&gt;<\/Name><Hash>Qm<\/Hash>/
+  )
 })

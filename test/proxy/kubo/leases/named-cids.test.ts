@@ -15,7 +15,9 @@ test('the CIDs of an answer are found in any encoding, wherever it is cut into p
   })
   fc.assert(
     fc.property(fc.array(line), fc.integer({ min: 1, max: 400 }), (lines, pieceBytes) => {
-      const answer = Buffer.from(lines.map(({ cid, base, encode }) => encode(cidText(cid, base === null ? null : { name: base, upgrades: true }))).join(''))
+      const answer = Buffer.from(
+        lines.map(({ cid, base, encode }) => encode(cidText(cid, base === null ? null : { name: base, upgrades: true }))).join('')
+      )
       const found: Cid[] = []
       const named = new NamedCids(cid => found.push(cid))
       for (let at = 0; at < answer.length; at += pieceBytes) named.read(answer.subarray(at, at + pieceBytes))
