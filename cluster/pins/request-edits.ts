@@ -354,13 +354,17 @@ function asked(
   return {
     user: isEdited ? old.user : (service?.user ?? scope?.name ?? call.author?.name ?? ''),
     name,
-    // A rollback knows its request by the time, so a renewal never has the time of the request that it replaces.
-    created: isEdited ? old.created : (call.timestamp ?? (wallMs === old?.created ? wallMs + 1 : wallMs)),
+    created: isEdited ? old.created : (call.timestamp ?? timeOfRequest(wallMs, old)),
     meta: service ? (given.metadata ?? {}) : withoutReserved(given.metadata ?? kept?.meta ?? {}),
     origins: given.origins ?? kept?.origins ?? [],
     ...replication,
     ...(expireAt !== undefined && { expireAt })
   }
+}
+
+/** A rollback knows its request by the time, so a renewal never has the time of the request that it replaces. */
+function timeOfRequest(wallMs: number, old: PinRequest | undefined): number {
+  return wallMs === old?.created ? wallMs + 1 : wallMs
 }
 
 function requireValidExpiry(expireAt: number, { nowMs, isRelative }: { readonly nowMs: number; readonly isRelative: boolean }): void {

@@ -57,6 +57,18 @@ export class Ownership {
     return true
   }
 
+  async forgetManual(cid: Cid): Promise<void> {
+    const { records, executor, scheduler } = this.#parts
+    const withoutPin = (_: Cid, now: CopyRecord | undefined) => {
+      if (!isManualPin(now)) return undefined
+      this.#restart(cid)
+      return executor.newRecord(now.mode)
+    }
+    await records.updateAll([cid], withoutPin, { isHurried: scheduler.isNearlyIdle })
+    // The cluster may have come to want the CID meanwhile.
+    await this.#parts.reconciler.reconcile(cid)
+  }
+
   retain(cid: Cid): Disposable {
     if (this.#parts.scheduler.operations.get(cid)?.pin === null) this.#restart(cid)
     return this.#protect(cid)

@@ -97,6 +97,8 @@ export interface Tracker extends AsyncDisposable {
    * @returns `false` if Kubo says that it has no such pin any more
    */
   adopt(cid: Cid, requestedName?: string, began?: number): Promise<boolean>
+  /** Records that a client has removed the manual pin of `cid` from Kubo, which a sweep would notice only later. */
+  forgetManual(cid: Cid): Promise<void>
   /** Removes no copy of `cid` until the result is disposed, as while the pin of an upload is being agreed. Call {@link reconcile} after that. */
   retain(cid: Cid): Disposable
   /** Pins content that is all in Kubo's store, although other peers are to hold it. The copy is ours, and stays until they have theirs. */

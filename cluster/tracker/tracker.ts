@@ -474,6 +474,10 @@ export class KuboTracker implements Tracker {
     return this.#ownership.adopt(cid, requestedName, began)
   }
 
+  forgetManual(cid: Cid): Promise<void> {
+    return this.#ownership.forgetManual(cid)
+  }
+
   retain(cid: Cid): Disposable {
     return this.#ownership.retain(cid)
   }

@@ -72,6 +72,8 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
     lease: (kind, options) => admission.leases.begin(kind, options),
     onShownInMfs: cid => admission.grace.onShown(cid, { wasInMfs: true }),
     beforeManualUnpin: (cid, options) => admission.leases.beforeUnpin(cid, options),
+    // The records are about the peer's Kubo, which may still have the pin if the proxy has another.
+    afterManualUnpin: async cid => (settings.proxyKubo === null ? ipfs.tracker.forgetManual(cid) : undefined),
     onUploaded: cid => admission.uploaded.add(cid),
     isUploaded: path => admission.uploaded.has(path),
     fetchWhole: (path, options) => admission.uploaded.fetchWhole(path, options)

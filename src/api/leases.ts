@@ -9,6 +9,8 @@ export interface LeaseApi {
   onShownInMfs(cid: Cid): void
   /** Call it before a client removes a pin that only Kubo has. It waits for an automatic collection. */
   beforeManualUnpin(cid: Cid, options: Abortable): Promise<void>
+  /** Call it once Kubo has removed that pin. The pin of a later upload would otherwise count as manual. */
+  afterManualUnpin(cid: Cid): Promise<void>
   /** A client has uploaded and pinned this file or folder through this member, whichever Kubo has stored it. */
   onUploaded(cid: Cid): void
   /** Whether that is so for the CID with which a path begins. */

@@ -77,10 +77,22 @@ export function ipfsProxyPage(): string {
       '| the root fails because | the roots behind it |',
       '|---|---|',
       '| it cannot be resolved, is not pinned, or is refused, as by a quota or a deny rule | are not changed |',
-      '| it gets no copies, or the client leaves | may have been pinned meanwhile, and are rolled back, also with `flotilla.keep_trying`. Existing pins get their names and expiry back, and nothing goes into the trash. The change feed shows both steps |',
+      '| it gets no copies, or the client leaves | may have been pinned meanwhile. Those of `pin/add` are rolled back, also with `flotilla.keep_trying`. Existing pins get their names and expiry back, and nothing goes into the trash. The change feed shows both steps |',
       '| the peer stops, or the majority is lost | may stay pinned, up to 123 of them |'
     ].join('\n'),
-    'If two clients remove one CID at the same moment, both calls may succeed.',
+    [
+      'Kubo pins the roots of an upload before the cluster does, and keeps none of them for itself. Those of `add` and `dag/import` are not rolled back:',
+      'if a root gets no copies or the client leaves, all that Kubo has pinned become pins of the cluster, also those that the answer has not named.',
+      'Kubo’s pins are removed instead behind a refused root, for `block/put` and `dag/put`, for a customer, and if Kubo stops answering.',
+      'A file that has arrived only in part when its client leaves is never pinned.'
+    ].join('\n'),
+    [
+      'Calls that overlap see each other’s pins before those are complete:',
+      '',
+      '- If two clients remove one CID at the same moment, both calls may succeed. A call that still waits for the copies of that CID fails.',
+      '- If two calls pin one CID and both fail, the pin is rolled back, at whichever members they were made. That can take up to ten seconds after the second has failed.',
+      '  The pin stays if the second fails more than an hour after the first, or the member of the first has restarted.'
+    ].join('\n'),
     '## Reads',
     [
       'Kubo stores every block that it fetches. So that reading needs no space, the Kubo of a holder answers the read of a pin that this peer does not have,',
@@ -162,6 +174,8 @@ export function ipfsProxyPage(): string {
       '- An upload that pins never reports a failure in the trailer `X-Stream-Error`, which many clients do not read. Before its first byte it gets an error status.',
       '  Later the error is the last value, and the connection breaks: `ipfs` prints the message, and libraries report a broken response.',
       '- A call that changes pins gets status 400 if an option cannot be read or is given twice, even if Kubo would ignore the option.',
+      '- `add` with `silent` names nothing. Kubo still names the folders.',
+      '- `block/put` with `pin` refuses a block of more than 2 MiB as Kubo does, but leaves no pin of it.',
       '- `pin/add` with progress may show no figures for a CID that is already pinned, because its blocks are not read again.',
       '- The Kubos that hold a pin announce it to the network, each by its own settings `Import.FastProvide…`. The options `fast-provide-dag` and `fast-provide-wait` of',
       '  `pin/add` and `pin/update` apply only to the Kubo behind the proxy, if it holds the pin. `X-Flotilla-Unannounced` counts the pins that it does not hold.',

@@ -97,6 +97,7 @@ export const noLeases: LeaseApi = {
   lease: async () => ({ keep() {}, markKnown() {}, signal: new AbortController().signal, [Symbol.dispose]() {} }),
   onShownInMfs() {},
   beforeManualUnpin: async () => {},
+  afterManualUnpin: async () => {},
   onUploaded() {},
   isUploaded: async () => false,
   fetchWhole: async () => {}

@@ -26,7 +26,7 @@ export interface CallContext {
   /** Whether the client may see and change what is Kubo's own. Of tokens, only one that may administer can. */
   readonly mayUseKubo: boolean
   readonly names: OwnNameMatcher
-  readonly leases: Pick<LeaseApi, 'beforeManualUnpin'>
+  readonly leases: Pick<LeaseApi, 'beforeManualUnpin' | 'afterManualUnpin'>
   /** Runs `dag/resolve` on another member. @throws `outage` if none can */
   readonly resolveElsewhere?: ((query: URLSearchParams, outage: ClusterError) => Promise<unknown>) | undefined
   readonly waitFor: ProxyWaitLevel

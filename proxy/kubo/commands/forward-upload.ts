@@ -1,5 +1,5 @@
 /**
- * Sends an upload to Kubo byte for byte, so that every option of every Kubo version works, and pins the roots of its response in the cluster.
+ * Sends an upload to Kubo with its form unchanged, so that every option of every Kubo version works, and pins the roots of its response in the cluster.
  * A root's line is held back until the cluster has the pin, and until then Kubo's own pin protects the content. A failure is never
  * left to a trailer, which many clients do not read.
  *

@@ -38,7 +38,7 @@ export async function pinAdd(context: CommandContext): Promise<void> {
     const own = { ...context, signal: turn.signal }
     if (call.isOffline) await requireRootHere(own, cid)
     const before = await pinOf(own, cid)
-    if (before?.mode === 'recursive' && !isRecursive) throw kuboError(`pin: ${cidText(cid, call.cidBase)} already pinned recursively`)
+    if (before?.mode === 'recursive' && !isRecursive) throw kuboError(`pin: ${cid} already pinned recursively`)
     const onProgress = progress?.ofArgument()
     const mode = isRecursive ? 'recursive' : 'direct'
     // Waits for the existing pin first, so that most calls that fail have changed nothing.
@@ -140,7 +140,7 @@ export async function pinUpdate(context: CommandContext): Promise<void> {
     if (isMove) await unpinUnchanged(context, source)
   }
   await announce(context, [to])
-  await answer.write(pinsText(context, 'PinUpdateOutput', [from, to], () => '', `updated ${args[0]} to ${args[1]}\n`))
+  await answer.write(pinsText(context, 'PinUpdateOutput', [from, to], (cid, at) => (at === 0 ? `updated ${cid}` : ` to ${cid}\n`)))
   answer.end()
 }
 
@@ -168,15 +168,14 @@ export function pinsText(
   { call }: CommandContext,
   xmlName: string,
   pins: readonly Cid[],
-  line: (cid: string) => string,
-  text?: string
+  textOf: (cid: string, position: number) => string
 ): string {
   const shown = pins.map(cid => cidText(cid, call.cidBase))
   switch (call.format) {
     case 'json':
       return goJson({ Pins: shown })
     case 'text':
-      return text ?? shown.map(line).join('')
+      return shown.map(textOf).join('')
     case 'xml':
       return `<${xmlName}>${shown.map(cid => `<Pins>${xmlText(cid)}</Pins>`).join('')}${xmlName === 'AddPinOutput' ? zeros : ''}</${xmlName}>`
   }

@@ -4,7 +4,6 @@ import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
 import type { Cid } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
-import { cidText } from './cid-text.ts'
 import { type CommandContext, waitUntilRemoved } from './context.ts'
 import { pinsText, resolvedArguments } from './pin-add.ts'
 
@@ -34,7 +33,7 @@ async function unpin({ api, author, call, kubo, leases }: CommandContext, cid: C
     const pin = await api
       .allocation(cid, { signal })
       .catch(error => (isFault(error, 'not_pinned') ? api.allocation(cid, { consistency: 'linearizable', signal }) : Promise.reject(error)))
-    if (pin.mode === 'recursive' && !isRecursive) throw kuboError(`${cidText(cid, call.cidBase)} is pinned recursively`)
+    if (pin.mode === 'recursive' && !isRecursive) throw kuboError(`${cid} is pinned recursively`)
     await api.unpin(cid, { author, turn, signal })
     return true
   } catch (error) {
@@ -49,5 +48,6 @@ async function unpin({ api, author, call, kubo, leases }: CommandContext, cid: C
   // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the proxy could remove it.
   await leases.beforeManualUnpin(cid, { signal })
   await kubo.json('pin/rm', { arg: cid, recursive: String(isRecursive) }, signal)
+  await leases.afterManualUnpin(cid)
   return false
 }

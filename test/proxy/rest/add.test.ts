@@ -1,10 +1,11 @@
 /** `POST /add` in front of a Kubo that says what a test wants: what becomes a pin, what the client hears, and what is left of a failure. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { encode } from 'cborg'
+import { brokenChunk } from '../../../proxy/kubo/http/body.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
@@ -266,6 +267,30 @@ test('a client that leaves half-way ends the call to Kubo, and nothing is pinned
   socket.destroy()
   await until('the end of the call', async () => hasEnded)
   assert.equal((await world.cluster.pinset()).size, 0)
+})
+
+// Evidence for: Upload
+test('Kubo keeps no pin of the roots that it names after their client has left half-way', async () => {
+  const cluster = await testCluster()
+  const model = cluster.member(0).kubo
+  await model.client().pin({ cid: a, mode: 'recursive', name: '' })
+  let received = ''
+  // Unlike Kubo, the HTTP server of Node.js answers nothing after a broken chunk.
+  await using kubo = createServer(socket => {
+    socket.on('data', bytes => {
+      received += bytes
+      if (received.endsWith(`\r\n${brokenChunk}`)) socket.end(`HTTP/1.1 200 OK\r\n\r\n${JSON.stringify({ Name: 'x', Hash: a })}\n`)
+    })
+  })
+  await once(kubo.listen(0, '127.0.0.1'), 'listening')
+  const node = `/ip4/127.0.0.1/tcp/${(kubo.address() as AddressInfo).port}`
+  await using server = await openTestServer(cluster, { kubo: { node, authorization: null, pinTimeoutMs: 120_000 } })
+  const client = connect(Number(new URL(server.url).port), '127.0.0.1')
+  client.write(`${head}Content-Length: 1000000\r\n\r\n${part}half`)
+  await until('Kubo to read', () => received.includes('half'))
+  client.destroy()
+  await until("Kubo's pin is removed", () => !model.pins.has(a))
+  assert.equal((await cluster.pinset()).size, 0)
 })
 
 // Evidence for: Upload

@@ -95,7 +95,7 @@ export class Scenarios {
       sides.restPort(),
       request('POST /add', { headers: [multipartType], body }).subarray(0, -20 - this.#random.below(body.length / 2))
     )
-    await until('Kubo has the call', () => this.#runs('add'))
+    await until('Kubo has the call', () => open.received() !== '' || this.#runs('add'))
     await this.#leave(open, 'add')
     await sides.expect({ title: 'an interrupted upload at the REST API', cids: [], check() {} })
   }

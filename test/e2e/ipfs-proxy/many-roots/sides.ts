@@ -27,10 +27,12 @@ export class Sides {
   }
 
   static async of(world: KuboWorld): Promise<Sides> {
-    for (const kubo of [world.source, ...world.kubos]) await kubo.call(`pin/rm?arg=${firstPin}`)
+    const sides = new Sides(world)
+    for (const port of [world.source.rpc, sides.proxyPort(0), sides.proxyPort(1)])
+      await send(port, { command: 'pin/rm', options: [], args: [firstPin] })
     // The cluster must not get its blocks from the other side.
     for (const kubo of world.kubos) await kubo.call(`swarm/disconnect?arg=/p2p/${world.source.id}`)
-    return new Sides(world)
+    return sides
   }
 
   /** The Kubo of the member that gets most calls. */

@@ -31,6 +31,26 @@ test('a pin of this Kubo alone is removed there', async () => {
   assert.equal((await call(proxy, `pin/rm/${a}`)).text, `{"Pins":["${a}"]}\n`)
 })
 
+test('an upload is the pin of the cluster once pin/rm has removed the manual pin of its CID', async () => {
+  const cluster = await testCluster()
+  const model = cluster.member(0).kubo
+  const pinInKubo = () => model.client().pin({ cid: a, mode: 'recursive', name: '' })
+  await pinInKubo()
+  // This makes the peer record the manual pin.
+  await cluster.pin(a)
+  await cluster.settled()
+  await using kubo = await ScriptedKubo.start({ 'pin/rm': says({ Pins: [a] }) })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  await call(proxy, `pin/rm?arg=${a}`)
+  assert.ok(model.pins.has(a))
+  await model.client().unpin(a)
+  assert.equal((await call(proxy, `pin/rm?arg=${a}`)).status, 200)
+  await pinInKubo()
+  await cluster.pin(a, { isUploaded: true, uploadBegan: Date.now() + 1 })
+  await call(proxy, `pin/rm?arg=${a}`)
+  await until('Kubo has no pin', () => !model.pins.has(a))
+})
+
 test('a pin that another peer has just acknowledged is removed from the cluster, not only from this Kubo', async () => {
   const cluster = await testCluster()
   await cluster.pin(a)
@@ -47,9 +67,18 @@ test('a recursive pin is not ended as a direct one', async () => {
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  const { text } = await call(proxy, `pin/rm?arg=${a}&r=false`)
+  const { text } = await call(proxy, `pin/rm?arg=${a}&r=false&cid-base=base36`)
   assert.equal(JSON.parse(text).Message, `${a} is pinned recursively`)
   assert.ok((await cluster.pinset()).has(a))
+})
+
+test('cid-base applies to the text of pin/update, and to no error', async () => {
+  const cluster = await testCluster()
+  await cluster.pin(a)
+  await using kubo = await ScriptedKubo.start()
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  assert.equal((await call(proxy, `pin/add?arg=${a}&r=false&cid-base=base36&enc=text`)).text, `pin: ${a} already pinned recursively`)
+  assert.match((await call(proxy, `pin/update?arg=${a}&arg=${b}&cid-base=base36&enc=text`)).text, /^updated k\w+ to k\w+\n$/)
 })
 
 // Evidence for: IPFS proxy, `pin/rm`
