@@ -20,19 +20,24 @@ export const allowed: readonly Allowed[] = [
     reason: 'the line that names a root is sent only when the cluster has it; Kubo names roots that it then does not pin'
   },
   {
-    cases: /^(a failure in the middle of (a pinned upload|dag put)|add of a body whose end is missing|dag\/put\?pin=true of 2 +\(2\))/,
+    cases: /^(a failure in the middle of dag put|dag\/put\?pin=true of 2 +\(2\))/,
     field: /^status$/,
     reason: 'a pinned upload that fails before its first line gets an error status, because many clients read no trailers'
+  },
+  {
+    cases: /^(a failure in the middle of a pinned upload|add of a body whose end is missing)/,
+    field: /^complete$/,
+    reason: 'a pinned upload that fails after its first line breaks its connection, because many clients read no trailers'
+  },
+  {
+    cases: /^block\/put\?pin=true of 1 +\(2\)/,
+    field: /^header X-Chunked-Output$/,
+    reason: 'the proxy refuses a block that is too large itself, after Kubo has begun its answer, because Kubo would keep a pin of it'
   },
   {
     cases: /^option progress=T? of pin\/add$/,
     field: /^body$/,
     reason: 'to pin again what is pinned, Kubo takes the pin away and walks all blocks, which it counts; the cluster leaves the pin alone'
-  },
-  {
-    cases: /^what is pinned after /,
-    field: /^body$/,
-    reason: 'of a pinned upload that failed in the middle, Kubo keeps pins that it never reported as done; the cluster has none of them'
   }
 ]
 

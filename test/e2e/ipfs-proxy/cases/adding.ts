@@ -152,6 +152,8 @@ export function addingCases({ cars, folder, node, small, blocks }: Content): rea
     upload('block/put?pin=true&format=v0', [{ content: '\n\x03two' }]),
     upload('block/put?pin=true', [{ content: 'pinned one' }, { content: 'pinned two' }]),
     upload('block/put?pin=true', [{ content: Buffer.alloc((2 << 20) + 1, 'b') }]),
+    // Kubo has pinned the block that it refused. After this call the cluster has that pin too.
+    upload('block/put?pin=true&allow-big-block=true', [{ content: Buffer.alloc((2 << 20) + 1, 'b') }]),
     upload('dag/put', [{ content: '{"a":1}' }]),
     upload('dag/put?pin=true', [{ content: '{"a":2}' }]),
     upload('dag/put?pin=true', [{ content: '{"a":3}' }, { content: '{"a":4}' }]),

@@ -112,17 +112,19 @@ export class Scenarios {
     await sides.compare(pin('before', shared.slice(0, 1)))
     const isStaggered = random.chance(0.6)
     const lists = Array.from({ length: 2 + random.below(2) }, () => [this.#absent(), ...random.shuffled(shared), this.#absent()])
-    const untilAgreed = (args: readonly string[]) =>
-      until('the last argument is agreed', async () => (await pinsAt(sides.proxyPort())).has(args.at(-1) ?? ''))
+    const untilOneIsAgreed = (...some: readonly (readonly string[])[]) =>
+      until('a last argument is agreed', async () => {
+        const pins = await pinsAt(sides.proxyPort())
+        return some.some(args => pins.has(args.at(-1) ?? ''))
+      })
     const opened: { readonly calls: readonly OpenCall[]; readonly first: string }[] = []
     for (const [at, args] of lists.entries()) {
       const calls = [sides.plain.rpc, sides.proxyPort(random.below(2))].map(port => begin(port, bytesOf(pin(`failing-${at}`, args))))
       opened.push({ calls, first: args[0] ?? '' })
-      if (isStaggered) await untilAgreed(args)
+      if (isStaggered) await untilOneIsAgreed(args)
       if (isStaggered && random.chance(0.3)) await sides.compareAnswers(pin(`beside-${at}`, random.several(2, shared)))
     }
-    if (isStaggered) await untilAgreed(lists.at(-1) ?? [])
-    else await Promise.any(lists.map(untilAgreed))
+    await untilOneIsAgreed(...lists)
     for (const { calls, first } of random.shuffled(opened)) {
       for (const call of calls) call.leave()
       if (isStaggered) await until('the call is rolled back', async () => !(await pinsAt(sides.proxyPort())).has(first))
