@@ -8,6 +8,9 @@ import { unlessAborted } from './lifetime.ts'
  */
 export type AgreeBatch<Change, Outcome> = (changes: readonly Change[]) => Promise<readonly Outcome[]>
 
+/** The argument is always `false`. It is part of the released type `PinCall`, so it cannot be removed. */
+type Settle = (isLeftToKubo: boolean) => Promise<void>
+
 /** What the cluster needs of a root's position. */
 export interface Turn {
   /** All earlier roots have succeeded, so this one can no longer be dropped. */
@@ -17,7 +20,7 @@ export interface Turn {
   /** Passes `change` to `agree` once each earlier root is agreed, or is in the same batch. All roots of a call give equivalent functions. */
   join<Change, Outcome>(change: Change, agree: AgreeBatch<Change, Outcome>): Promise<Outcome>
   /** For an upload that is not first: calls `settle` once it is, or once it was dropped and that has been handled. */
-  defer(settle: () => Promise<void>): void
+  defer(settle: Settle): void
 }
 
 interface Joined extends PromiseWithResolvers<unknown> {
@@ -37,7 +40,7 @@ export class RootTurn implements Turn {
   readonly #onChange: () => void
   readonly #first = Promise.withResolvers<void>()
   #undo: (() => Promise<void>) | undefined
-  #settle: (() => Promise<void>) | undefined
+  #settle: Settle | undefined
 
   constructor(signal: AbortSignal, onChange: () => void) {
     this.signal = signal
@@ -56,7 +59,7 @@ export class RootTurn implements Turn {
     return joined.promise as Promise<Outcome>
   }
 
-  defer(settle: () => Promise<void>): void {
+  defer(settle: Settle): void {
     this.#settle = settle
   }
 
@@ -74,11 +77,11 @@ export class RootTurn implements Turn {
   async becomeFirst(): Promise<void> {
     this.isFirst = true
     this.#first.resolve()
-    await this.#settle?.()
+    await this.#settle?.(false)
   }
 
   async drop(): Promise<void> {
     await this.#undo?.()
-    await this.#settle?.()
+    await this.#settle?.(false)
   }
 }

@@ -140,7 +140,7 @@ export async function pinUpdate(context: CommandContext): Promise<void> {
     if (isMove) await unpinUnchanged(context, source)
   }
   await announce(context, [to])
-  await answer.write(pinsText(context, 'PinUpdateOutput', [from, to], (cid, at) => (at === 0 ? `updated ${cid}` : ` to ${cid}\n`)))
+  await answer.write(pinsText(context, 'PinOutput', [from, to], (cid, at) => (at === 0 ? `updated ${cid}` : ` to ${cid}\n`)))
   answer.end()
 }
 

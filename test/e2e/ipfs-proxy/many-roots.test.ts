@@ -10,7 +10,7 @@ import { Sides } from './many-roots/sides.ts'
 
 // Covers: proxy/kubo, proxy/http, proxy/rest, cluster/pins
 
-const rounds = 4 * runsFactor
+const rounds = 8 * runsFactor
 
 // Evidence for: IPFS proxy, several roots
 test('calls with many roots that fail, are interrupted, repeated or overlap leave the pins of one Kubo, and pin/rm frees all blocks', {

@@ -72,13 +72,14 @@ test('a recursive pin is not ended as a direct one', async () => {
   assert.ok((await cluster.pinset()).has(a))
 })
 
-test('cid-base applies to the text of pin/update, and to no error', async () => {
+test('cid-base applies to the text and XML of pin/update, and to no error', async () => {
   const cluster = await testCluster()
   await cluster.pin(a)
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   assert.equal((await call(proxy, `pin/add?arg=${a}&r=false&cid-base=base36&enc=text`)).text, `pin: ${a} already pinned recursively`)
   assert.match((await call(proxy, `pin/update?arg=${a}&arg=${b}&cid-base=base36&enc=text`)).text, /^updated k\w+ to k\w+\n$/)
+  assert.match((await call(proxy, `pin/update?arg=${b}&arg=${a}&cid-base=base36&enc=xml`)).text, /^<PinOutput><Pins>k/)
 })
 
 // Evidence for: IPFS proxy, `pin/rm`
