@@ -40,6 +40,12 @@ test('a renewed pin keeps what the options leave out, but not its expiry', () =>
   assert.deepEqual(optionsOf(after(old, { existing: 'renew', ...given })), { ...kept, ...given })
 })
 
+test('a renewal in the same millisecond gets another time, by which a rollback tells it from its own request', () => {
+  const first = after(undefined, {})
+  wallMs--
+  assert.equal(after(first, { existing: 'renew' }).timestamp, first.timestamp + 1)
+})
+
 test('a duration counts from now, and an explicit expiry overrides it', () => {
   assert.equal(after(undefined, { expireInMs: 500 }).expireAt, 1_500)
   assert.equal(after(undefined, { expireInMs: 500, expireAt: null }).expireAt, null)
