@@ -57,12 +57,16 @@ export class Ownership {
     return true
   }
 
-  async unadopt(cid: Cid): Promise<void> {
-    await this.#parts.records.updateAll([cid], (_, now) => {
-      this.#parts.scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: false } })
+  async forgetManual(cid: Cid): Promise<void> {
+    const { records, executor, scheduler } = this.#parts
+    const withoutPin = (_: Cid, now: CopyRecord | undefined) => {
+      if (!isManualPin(now)) return undefined
       this.#restart(cid)
-      return now?.isOurs ? { ...now, isOurs: false, version: 0 } : undefined
-    })
+      return executor.newRecord(now.mode)
+    }
+    await records.updateAll([cid], withoutPin, { isHurried: scheduler.isNearlyIdle })
+    // The cluster may have come to want the CID meanwhile.
+    await this.#parts.reconciler.reconcile(cid)
   }
 
   retain(cid: Cid): Disposable {

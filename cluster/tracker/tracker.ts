@@ -474,12 +474,8 @@ export class KuboTracker implements Tracker {
     return this.#ownership.adopt(cid, requestedName, began)
   }
 
-  async owns(cid: Cid): Promise<boolean> {
-    return (await this.#records.get(cid))?.isOurs === true
-  }
-
-  unadopt(cid: Cid): Promise<void> {
-    return this.#ownership.unadopt(cid)
+  forgetManual(cid: Cid): Promise<void> {
+    return this.#ownership.forgetManual(cid)
   }
 
   retain(cid: Cid): Disposable {

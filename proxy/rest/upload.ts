@@ -17,12 +17,13 @@ import { tryCid } from '../../src/text/codec.ts'
 import { storedButNotPinned } from '../../src/text/stored-upload.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
+import { FormRoots } from '../http/form-roots.ts'
 import { UploadMeter } from '../http/upload-meter.ts'
 import { ArchiveForm } from '../kubo/archives/archive-form.ts'
 import { archiveRoots } from '../kubo/archives/archive-roots.ts'
 import { canFinish, findMissingBlock, restorePins } from '../kubo/archives/missing-block.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
-import { rollBack as rollBackPin } from '../kubo/commands/roll-back.ts'
+import { undo } from '../kubo/commands/roll-back.ts'
 import { readLeafFormat } from '../kubo/failover/import-settings.ts'
 import { type KuboUpload, kuboError, type Upstream } from '../kubo/http/upstream.ts'
 import { UploadLease } from '../kubo/leases/upload-lease.ts'
@@ -110,8 +111,9 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
       const staging = options.pin?.staging
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
       const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, turn, signal: parts.closing })
-      const unstage = async () => removePin(parts, await pinning, staging)
-      turn.onDrop(() => (staging ? unstage().catch(() => {}) : rollBackPin(parts.api, pinning, { stop: parts.closing })))
+      const takeBack = async (pin: AgreedPin) =>
+        void (await (staging ? removePin(parts, pin, staging) : undo(parts.api, pin, parts.closing)))
+      turn.onDrop(() => pinning.then(takeBack, () => {}))
       return pinning.catch(error => Promise.reject(roots.length === 1 && !staging ? storedButNotPinned(error, cid) : error))
     }
     if (options.pin !== null) for await (const pin of sideBySide({ items: () => roots, run, signal })) pins.push(pin)
@@ -147,8 +149,10 @@ class KuboStorage implements Disposable {
   readonly #stop = new AbortController()
   readonly #cutOff = new AbortController()
   readonly #firstPart = new FirstPart()
+  readonly #formRoots: FormRoots
   readonly #sniff = (bytes: Buffer) => {
     this.#firstPart.read(bytes)
+    if (this.#call.options.command === 'add') this.#formRoots.read(bytes)
     this.#lease?.read(bytes)
     if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
     this.#diskFull ??= this.#lease?.permit?.count(bytes.length)
@@ -176,6 +180,7 @@ class KuboStorage implements Disposable {
     const form = formOf(['Content-Type', type])
     const boundary = typeof form === 'string' ? undefined : form.boundary
     this.#boundary = boundary
+    this.#formRoots = new FormRoots(boundary ?? '', options)
     if (options.command === 'dag/import' && options.pin !== null && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
     if (options.pin !== null && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
     if (limit === undefined) return
@@ -215,25 +220,31 @@ class KuboStorage implements Disposable {
       query: options.kubo,
       type,
       signal: ends,
-      admits: this.#meter && (bytes => this.#admits(bytes)),
+      admits: this.#canCutOff ? bytes => this.#admits(bytes) : undefined,
       archives,
       cutOff: this.#cutOff.signal
     })
     uploaded.catch(() => {}) // it is aborted if `#pinSeparately` wins the race
     this.#kubo = await Promise.race([uploaded, this.#pinnedSeparately.promise])
     const values = reportedTo(lease, this.#kubo.values)
-    return options.command === 'add' ? fileLines(values, options, this.#firstPart) : archiveLines(values, options, this.#firstPart)
+    return options.command === 'add' ? fileLines(values, this.#formRoots, this.#firstPart) : archiveLines(values, options, this.#firstPart)
   }
 
   #admits(bytes: Buffer): boolean {
-    if (this.#meter?.read(bytes)) return true
-    this.#endUnlessFinishing(this.#meter?.refusal)
+    if (this.#meter === undefined || this.#meter.read(bytes)) return true
+    this.#endUnlessFinishing(this.#meter.refusal)
     return false
   }
 
-  /** Ends a body that Kubo does not have whole. Of a metered one, Kubo's answer is still read, so that no pin escapes the quota. */
+  /** After a cut-off, Kubo names all roots that it has pinned. After a closed connection it does not, and may pin a part of a file. */
+  get #canCutOff(): boolean {
+    const { command, pin } = this.#call.options
+    return this.#meter !== undefined || (command === 'add' && pin !== null)
+  }
+
+  /** Ends a body that Kubo does not have whole. */
   #giveUp(reason: unknown): void {
-    if (!this.#call.body.readableEnded) (this.#meter ? this.#cutOff : this.#stop).abort(reason)
+    if (!this.#call.body.readableEnded) (this.#canCutOff ? this.#cutOff : this.#stop).abort(reason)
     this.#endUnlessFinishing(reason)
   }
 
@@ -340,9 +351,10 @@ async function* reportedTo(lease: UploadLease, values: AsyncIterable<unknown>): 
 /** Reads the lines of `add`. Roots are the entries outside of folders. If everything is wrapped in a folder, it is the only root. */
 async function* fileLines(
   values: AsyncIterable<unknown>,
-  { isWrapped }: AddOptions,
+  formRoots: FormRoots,
   firstPart: FirstPart
 ): AsyncGenerator<UploadStep, void, undefined> {
+  const isRoot = formRoots.rootTest()
   for await (const value of values) {
     const { Name = '', Hash, Bytes, Size } = value as { Name?: string; Hash?: string; Bytes?: number; Size?: string }
     const cid = tryCid(Hash ?? '')
@@ -350,7 +362,7 @@ async function* fileLines(
     const name = Name === Hash && firstPart.fileName === '' ? '' : Name
     const counted = { ...(Bytes !== undefined && { bytes: Bytes }), ...(Size !== undefined && { size: Number(Size) }) }
     if (cid === undefined) yield { line: { name, cid: null, ...counted } }
-    else if (firstPart.isRoot(name, isWrapped)) yield { root: { name, cid, ...counted } }
+    else if (isRoot(Name)) yield { root: { name, cid, ...counted } }
     else yield { line: { name, cid, ...counted } }
   }
 }

@@ -8,6 +8,9 @@ import { unlessAborted } from './lifetime.ts'
  */
 export type AgreeBatch<Change, Outcome> = (changes: readonly Change[]) => Promise<readonly Outcome[]>
 
+/** The argument is always `false`. It is part of the released type `PinCall`, so it cannot be removed. */
+type Settle = (isLeftToKubo: boolean) => Promise<void>
+
 /** What the cluster needs of a root's position. */
 export interface Turn {
   /** All earlier roots have succeeded, so this one can no longer be dropped. */
@@ -16,11 +19,8 @@ export interface Turn {
   whenFirst(): Promise<void>
   /** Passes `change` to `agree` once each earlier root is agreed, or is in the same batch. All roots of a call give equivalent functions. */
   join<Change, Outcome>(change: Change, agree: AgreeBatch<Change, Outcome>): Promise<Outcome>
-  /**
-   * For an upload that is not first: calls `settle` once it is, or once it was dropped and rolled back.
-   * @param settle gets `true` if Kubo is to keep its own pin, as if the cluster had never seen the root
-   */
-  defer(settle: (isLeftToKubo: boolean) => Promise<void>): void
+  /** For an upload that is not first: calls `settle` once it is, or once it was dropped and that has been handled. */
+  defer(settle: Settle): void
 }
 
 interface Joined extends PromiseWithResolvers<unknown> {
@@ -40,7 +40,7 @@ export class RootTurn implements Turn {
   readonly #onChange: () => void
   readonly #first = Promise.withResolvers<void>()
   #undo: (() => Promise<void>) | undefined
-  #settle: ((isLeftToKubo: boolean) => Promise<void>) | undefined
+  #settle: Settle | undefined
 
   constructor(signal: AbortSignal, onChange: () => void) {
     this.signal = signal
@@ -59,7 +59,7 @@ export class RootTurn implements Turn {
     return joined.promise as Promise<Outcome>
   }
 
-  defer(settle: (isLeftToKubo: boolean) => Promise<void>): void {
+  defer(settle: Settle): void {
     this.#settle = settle
   }
 
@@ -80,8 +80,8 @@ export class RootTurn implements Turn {
     await this.#settle?.(false)
   }
 
-  async drop(isLeftToKubo: boolean): Promise<void> {
+  async drop(): Promise<void> {
     await this.#undo?.()
-    await this.#settle?.(isLeftToKubo)
+    await this.#settle?.(false)
   }
 }

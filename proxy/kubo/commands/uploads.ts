@@ -7,24 +7,29 @@ import { messageOf } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
-import { tryCid } from '../../../src/text/codec.ts'
+import { parseCid, tryCid } from '../../../src/text/codec.ts'
 import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
-import type { Cid, PinOptions } from '../../../src/types.ts'
-import type { FirstPart } from '../../http/first-part.ts'
-import type { Call, Format } from './call.ts'
+import type { Cid } from '../../../src/types.ts'
+import type { FormRoots } from '../../http/form-roots.ts'
+import { kuboError } from '../http/upstream.ts'
+import type { Call } from './call.ts'
+import { cidText } from './cid-text.ts'
 import { xmlText } from './command-answer.ts'
 import { type CallContext, waitForPeers } from './context.ts'
-import { awaitRollback, rollBack } from './roll-back.ts'
+import type { KuboRoots } from './kubo-roots.ts'
+import { awaitRollback } from './roll-back.ts'
 import type { UploadAnswer } from './upload-answer.ts'
 
 /** A command that takes files. */
 export interface Upload {
   /** The lines to send, in order. One that names a root comes when the cluster has the pin of this root. */
-  lines(context: UploadContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<string, void, undefined>
-  /** The root that a line names, which Kubo pins unless the call says otherwise. */
-  rootOf(line: Line, call: Call, firstPart: FirstPart): Cid | undefined
+  lines(context: UploadContext, answer: UploadAnswer, form: FormRoots): AsyncGenerator<string, void, undefined>
+  /** For one reader of the answer: gets each line in order, and returns the root that it names, which Kubo pins. */
+  rootFinder(form: FormRoots): (line: Line) => Cid | undefined
   /** The files are CAR archives. To pin their roots, Kubo fetches the blocks that they lack. */
   readonly takesArchives?: boolean
+  /** Flags that are switched on for Kubo, whatever the client says. */
+  readonly kuboFlags?: readonly string[]
   /** Kubo pins the roots without decoding what they link to. */
   readonly isUnchecked?: boolean | undefined
   /** A line as Kubo prints it with `encoding=text`, and with `encoding=xml`. */
@@ -32,15 +37,12 @@ export interface Upload {
   xml(line: Line): string
 }
 
-export interface UploadContext extends CallContext, Pick<Upload, 'isUnchecked'> {
-  /** For the pin of each root. */
-  readonly pin?: PinOptions
-  /** Unix milliseconds. */
-  readonly uploadBegan: number
+export interface UploadContext extends CallContext {
+  readonly roots: KuboRoots
   /** Called when the cluster takes over Kubo's pin of a root. */
-  readonly onRoot?: (cid: Cid) => void
-  /** Whether Kubo keeps its own pins of the roots behind a failure. */
-  readonly leavesPinsToKubo?: () => boolean
+  readonly onRoot: (cid: Cid) => void
+  /** Whether Kubo has pinned the last root that it named before its error, of a body that it got as it was sent. */
+  readonly hasPinned: (cid: Cid) => Promise<boolean>
   /** Gets each file and folder of `add`, before its root is pinned. If it throws, the upload fails. */
   readonly checkEntry?: ((path: string, cid: string) => void) | undefined
 }
@@ -70,10 +72,17 @@ interface Root {
   readonly PinErrorMsg?: string
 }
 
-/** @param line of Kubo's JSON, with its line end */
-export function uploadLine(upload: Upload, format: Format, line: string): string {
-  if (format === 'json') return line
-  const read = JSON.parse(line) as Line
+const blockBytesMax = 2 << 20
+const blockTooLarge =
+  "produced block is over 2MiB: big blocks can't be exchanged with other peers. consider using UnixFS for automatic chunking of bigger files, or pass --allow-big-block to override"
+
+/** A line as the client has asked for it. @param line of Kubo's JSON, with its line end, and with each CID as Kubo pins it */
+export function uploadLine(upload: Upload, { format, cidBase }: Pick<Call, 'format' | 'cidBase'>, line: string): string {
+  // Where Kubo writes a CID as a link, only the text form has the client's base.
+  const cids = format === 'text' ? /(?<="(?:Hash|Key|\/)":")\w+/ : /(?<="(?:Hash|Key)":")\w+/
+  const shown = cidBase === null ? line : line.replace(cids, cid => cidText(parseCid(cid), cidBase))
+  if (format === 'json') return shown
+  const read = JSON.parse(shown) as Line
   return format === 'text' ? upload.text(read) : upload.xml(read)
 }
 
@@ -82,21 +91,24 @@ export function withoutPins(upload: Upload): Upload {
   return {
     ...upload,
     takesArchives: false,
+    kuboFlags: [],
     async *lines({ call }, answer) {
       for await (const line of answer.lines()) if (!call.flag('silent', false)) yield line
     },
-    rootOf: () => undefined
+    rootFinder: () => () => undefined
   }
 }
 
 export const add: Upload = {
-  async *lines(context, answer, firstPart) {
+  async *lines(context, answer, form) {
     const { call } = context
-    const lines = pinRoots(context, addedEntries(context, answer, firstPart), { name: call.text('pin-name') })
+    const lines = pinRoots(context, addedEntries(context, answer, form))
     for await (const line of lines) if (!call.flag('silent', false)) yield line
   },
-  rootOf: ({ Name = '', Hash }, call, firstPart) =>
-    Hash !== undefined && firstPart.isRoot(Name, call.flag('wrap-with-directory', false)) ? tryCid(Hash) : undefined,
+  rootFinder(form) {
+    const isRoot = form.rootTest()
+    return ({ Name = '', Hash }) => (Hash !== undefined && isRoot(Name) ? tryCid(Hash) : undefined)
+  },
   // Kubo has no text form of this line, and prints the fields of its Go structure.
   text: ({ Name = '', Hash = '', Bytes = 0, Size = '', Mode = '', Mtime = 0, MtimeNsecs = 0 }) =>
     `&{${Name} ${Hash} %!s(int64=${Bytes}) ${Size} ${Mode} %!s(int64=${Mtime}) %!s(int=${MtimeNsecs})}`,
@@ -106,21 +118,29 @@ export const add: Upload = {
 
 export const blockPut: Upload = {
   isUnchecked: true,
-  lines: (context, answer, firstPart) => pinRoots(context, entriesOf(blockPut, answer.lines(), context.call, firstPart)),
-  rootOf: ({ Key = '' }) => tryCid(Key),
+  // Kubo would pin a block that is too large, and then fail without naming it. So the proxy checks the size.
+  kuboFlags: ['allow-big-block'],
+  lines: (context, answer, form) => pinRoots(context, entriesOf(blockPut, withinBlockLimit(answer.lines(), context.call), form)),
+  rootFinder:
+    () =>
+    ({ Key = '' }) =>
+      tryCid(Key),
   text: ({ Key }) => `${Key}\n`,
   xml: ({ Key = '', Size = '' }) => element('BlockStat', fields({ Key, Size }))
 }
 
 export const dagPut: Upload = {
   isUnchecked: true,
-  async *lines(context, answer, firstPart) {
+  async *lines(context, answer, form) {
     // Kubo names a node before it has stored it. Only an answer that ends without an error says that it has.
     const held: string[] = []
     for await (const line of answer.lines()) held.push(line)
-    if (answer.isClean) yield* pinRoots(context, entriesOf(dagPut, held, context.call, firstPart))
+    if (answer.isClean) yield* pinRoots(context, entriesOf(dagPut, held, form))
   },
-  rootOf: ({ Cid }) => tryCid(Cid?.['/'] ?? ''),
+  rootFinder:
+    () =>
+    ({ Cid }) =>
+      tryCid(Cid?.['/'] ?? ''),
   text: ({ Cid }) => `${Cid?.['/']}\n`,
   xml: ({ Cid }) => element('OutputObject', fields({ Cid: Cid?.['/'] ?? '' }))
 }
@@ -128,11 +148,14 @@ export const dagPut: Upload = {
 export const dagImport: Upload = {
   takesArchives: true,
   // A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow.
-  lines: (context, answer, firstPart) =>
-    pinRoots(context, entriesOf(dagImport, answer.lines(), context.call, firstPart), {
+  lines: (context, answer, form) =>
+    pinRoots(context, entriesOf(dagImport, answer.lines(), form), {
       failedLine: (line, error) => line.replace('"PinErrorMsg":""', `"PinErrorMsg":${JSON.stringify(messageOf(error))}`)
     }),
-  rootOf: ({ Root }) => (Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? '')),
+  rootFinder:
+    () =>
+    ({ Root }) =>
+      Root?.PinErrorMsg ? undefined : tryCid(Root?.Cid?.['/'] ?? ''),
   text({ Stats, Root }) {
     if (Stats) return `Imported ${Stats.BlockCount} blocks (${Stats.BlockBytesCount} bytes)\n`
     return `Pinned root\t${Root?.Cid?.['/']}\t${Root?.PinErrorMsg ? `FAILED: ${Root.PinErrorMsg}` : 'success'}\n`
@@ -144,18 +167,27 @@ export const dagImport: Upload = {
   }
 }
 
+/** @throws ClusterError with Kubo's message, at the first block that is too large */
+async function* withinBlockLimit(lines: AsyncIterable<string>, call: Call): AsyncGenerator<string, void, undefined> {
+  for await (const line of lines) {
+    if (Number((JSON.parse(line) as Line).Size) > blockBytesMax && !call.flag('allow-big-block', false)) throw kuboError(blockTooLarge)
+    yield line
+  }
+}
+
 async function* entriesOf(
   upload: Upload,
   lines: AsyncIterable<string> | Iterable<string>,
-  call: Call,
-  firstPart: FirstPart
+  form: FormRoots
 ): AsyncGenerator<Entry, void, undefined> {
-  for await (const line of lines) yield { line, cid: upload.rootOf(JSON.parse(line) as Line, call, firstPart) }
+  const rootOf = upload.rootFinder(form)
+  for await (const line of lines) yield { line, cid: rootOf(JSON.parse(line) as Line) }
 }
 
-/** Kubo pins a root of `add` when the next entry begins or the answer ends. Until then that root is held back. */
-async function* addedEntries(context: UploadContext, answer: UploadAnswer, firstPart: FirstPart): AsyncGenerator<Entry, void, undefined> {
-  let held: (Entry & { readonly of: string }) | null = null
+/** Kubo pins a root of `add` when the next entry begins or the answer ends. Until then that root is held back, and after an error Kubo is asked. */
+async function* addedEntries(context: UploadContext, answer: UploadAnswer, form: FormRoots): AsyncGenerator<Entry, void, undefined> {
+  const rootOf = add.rootFinder(form)
+  let held: (Entry & { readonly cid: Cid; readonly of: string }) | null = null
   for await (const line of answer.lines()) {
     const read = JSON.parse(line) as Line
     const { Name = '', Hash = '' } = read
@@ -164,11 +196,13 @@ async function* addedEntries(context: UploadContext, answer: UploadAnswer, first
       yield held
       held = null
     }
-    const cid = add.rootOf(read, context.call, firstPart)
+    const cid = rootOf(read)
     if (cid === undefined) yield { line }
     else held = { line, cid, of: Name }
   }
-  if (held && answer.isClean) yield held
+  if (held === null || !answer.isWhole) return
+  if (answer.isClean || (await context.hasPinned(held.cid))) yield held
+  else context.roots.discard()
 }
 
 /**
@@ -178,12 +212,12 @@ async function* addedEntries(context: UploadContext, answer: UploadAnswer, first
 function pinRoots(
   context: UploadContext,
   entries: AsyncIterable<Entry>,
-  { name = '', failedLine }: { readonly name?: string | undefined; readonly failedLine?: (line: string, error: unknown) => string } = {}
+  { failedLine }: { readonly failedLine?: (line: string, error: unknown) => string } = {}
 ): AsyncGenerator<string, void, undefined> {
-  const { signal, tasks, leavesPinsToKubo } = context
+  const { signal, tasks } = context
   const run = async ({ line, cid }: Entry, turn: RootTurn): Promise<string> => {
     try {
-      if (cid !== undefined) await pinRoot(context, { cid, name, turn })
+      if (cid !== undefined) await pinRoot(context, cid, turn)
       return line
     } catch (error) {
       if (failedLine === undefined) throw error
@@ -191,29 +225,13 @@ function pinRoots(
       return failedLine(line, error)
     }
   }
-  return sideBySide({ items: () => entries, run, leavesPinsToKubo, awaitDrop: dropping => awaitRollback(tasks, dropping), signal })
+  return sideBySide({ items: () => entries, run, awaitDrop: dropping => awaitRollback(tasks, dropping), signal })
 }
 
-/** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
-async function pinRoot(
-  context: UploadContext,
-  { cid, name, turn }: { readonly cid: Cid; readonly name: string; readonly turn: RootTurn }
-): Promise<void> {
-  const { api, tasks, onRoot, uploadBegan, isUnchecked } = context
+async function pinRoot(context: UploadContext, cid: Cid, turn: RootTurn): Promise<void> {
   const { signal } = turn
-  onRoot?.(cid)
-  const pinning = api.pin(cid, {
-    ...context.pin,
-    existing: 'renew',
-    isUploaded: true,
-    isUnchecked,
-    uploadBegan,
-    mode: 'recursive',
-    ...(name !== '' && { name }),
-    turn,
-    signal
-  })
-  turn.onDrop(() => rollBack(api, pinning, { stop: tasks.signal }))
+  context.onRoot(cid)
+  const pinning = context.roots.pin(cid, turn)
   // The cluster asks Kubo about its pin, and a frozen Kubo would hold up the end of the call.
   await unlessAborted(pinning, signal).catch(error => Promise.reject(storedButNotPinned(error, cid)))
   turn.pass()

@@ -39,12 +39,42 @@ test('every entry without a slash is a root, and only the folder where one is wr
   assert.deepEqual(wrapped.pinned, [b])
 })
 
+test('a folder named with a dot is one root', async () => {
+  const cluster = await testCluster()
+  await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }, { Name: '', Hash: b, Size: '1' }) })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const body = new FormData()
+  body.append('file', new Blob([], { type: 'application/x-directory' }), '.')
+  body.append('file', new Blob(['x']), './x')
+  await call(proxy, 'add', { body })
+  assert.deepEqual([...(await cluster.pinset()).keys()], [b])
+})
+
 test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual((await rootsOf('pin=1', 'block/put', { Key: a, Size: 1 }, { Key: b, Size: 1 })).pinned, [a, b])
   assert.deepEqual((await rootsOf('pin=', 'dag/put', { Cid: { '/': a } })).pinned, [a])
   const root = (cid: string, PinErrorMsg = '') => ({ Root: { Cid: { '/': cid }, PinErrorMsg } })
   const imported = await rootsOf('', 'dag/import', root(a), root(b, 'not here'), { Stats: { BlockCount: 1, BlockBytesCount: 1 } })
   assert.deepEqual(imported.pinned, [a], 'what Kubo could not pin is not pinned by the cluster')
+})
+
+test('the cluster pins a root in the version that Kubo pins, and prints it in the base that the client asks for', async () => {
+  const [v0, v1] = ['QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn', 'bafybeiczsscdsbs7ffqz55asqdf3smv6klcw3gofszvwlyarci47bgf354']
+  const adds: Scripted = (request, response, query) => {
+    const isUpgraded = query.has('cid-base') || query.has('upgrade-cidv0-in-output')
+    return says({ Name: 'x', Hash: isUpgraded ? v1 : v0, Size: '1' })(request, response, query)
+  }
+  const cluster = await testCluster()
+  await using kubo = await ScriptedKubo.start({ add: adds })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  for (const [query, shown] of [
+    ['cid-base=base32', v1],
+    ['upgrade-cidv0-in-output=true', v1],
+    ['cid-base=base32&upgrade-cidv0-in-output=false', v0]
+  ]) {
+    assert.equal(JSON.parse((await call(proxy, `add?${query}`, { body: form('x') })).text).Hash, shown, query)
+    assert.deepEqual([...(await cluster.pinset()).keys()], [v0], query)
+  }
 })
 
 test('the proxy applies the option silent itself, so that it sees the roots', async () => {
@@ -188,8 +218,41 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     assert.equal(state.isCutOff, false, ending)
     gate.resolve()
     await until('Kubo is done', () => state.isDone)
-    assert.equal((await cluster.pinset()).size, 0, 'no client got its line')
+    await until('the cluster has the pin that Kubo has made', async () => (await cluster.pinset()).has(a))
   }
+})
+
+test('the last root before an error of Kubo is named and pinned, if Kubo has pinned it', async () => {
+  const fails: Scripted = async (request, response) => {
+    for await (const _ of request);
+    response.writeHead(200, { 'content-type': 'application/json', trailer: 'X-Stream-Error' })
+    response.write(`${JSON.stringify({ Name: 'x', Hash: a, Size: '1' })}\n`)
+    response.addTrailers({ 'X-Stream-Error': 'a bad part' })
+    response.end()
+  }
+  for (const isPinned of [true, false]) {
+    const cluster = await testCluster()
+    await using kubo = await ScriptedKubo.start({ add: fails, ...(isPinned && { 'pin/ls': says({ Keys: { [a]: {} } }) }) })
+    await using proxy = await openTestIpfsProxy(cluster, kubo)
+    const { answers } = await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })
+    assert.match(String(answers[0]?.body), isPinned ? /^\{"Name":"x".*\n\{"Message":"a bad part"/ : /^\{"Message":"a bad part"/)
+    assert.equal((await cluster.pinset()).has(a), isPinned)
+  }
+})
+
+test('Kubo keeps no pin of a block that is too large', async () => {
+  const cluster = await testCluster()
+  const model = cluster.member(0).kubo
+  const puts: Scripted = async (request, response, query) => {
+    await model.client().pin({ cid: a, mode: 'recursive', name: '' })
+    if (query.get('allow-big-block') === 'true') return says({ Key: a, Size: 3 << 20 })(request, response, query)
+    response.writeHead(500, { 'content-type': 'application/json' }).end('{"Message":"produced block is over 2MiB","Code":0,"Type":"error"}')
+  }
+  await using kubo = await ScriptedKubo.start({ 'block/put': puts })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  assert.match((await call(proxy, 'block/put?pin=true', { body: form('x') })).text, /produced block is over 2MiB/)
+  await until("Kubo's pin is removed", () => !model.pins.has(a))
+  assert.equal((await call(proxy, 'block/put?pin=true&allow-big-block=true', { body: form('x') })).status, 200)
 })
 
 test('a refusal of Kubo is passed on unchanged', async () => {
