@@ -26,8 +26,7 @@ import { addsToMfs } from '../leases/storing-commands.ts'
 import { UploadLease } from '../leases/upload-lease.ts'
 import { UploadTap } from '../pipeline/upload-tap.ts'
 import { allArguments, formOf } from './arguments.ts'
-import { type Call, invalidEncoding, parseKuboFlag } from './call.ts'
-import { clusterOptionsIn } from './cluster-options.ts'
+import { type Call, deadlineExceeded, deadlineExceeded, invalidEncoding, parseKuboFlag } from './call.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
@@ -96,7 +95,7 @@ export class CommandRunner {
     const { head, response } = exchange
     // A call ends when its client leaves or its `timeout` is over, with Kubo's messages. Each call has a signal of its own: Node compares a new listener
     // with all earlier ones of the same signal, so a shared one would take quadratic time.
-    const limits = { ms: call.timeoutMs, reason: () => new Error('context deadline exceeded') }
+    const limits = { ms: call.timeoutMs, reason: () => new Error(deadlineExceeded) }
     using limit = new AbortScope([exchange.signal], limits)
     // The client may leave, or its `timeout` end, before Kubo answers.
     const access = await unlessAborted(this.gate.check(call.name, head.headers, ports), limit.signal).catch(error => {

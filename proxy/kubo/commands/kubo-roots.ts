@@ -2,10 +2,11 @@
  * The pins that Kubo makes for one upload. None may stay in Kubo alone, where `pin/ls` does not show it and it would later count as manual.
  * So if the call ends early, its other roots still become pins of the cluster, as one Kubo would have them, or else Kubo's pins are removed.
  */
+
+import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
-import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
 import type { Cid, PinOptions } from '../../../src/types.ts'
 import type { CallContext } from './context.ts'
 import { rollBack } from './roll-back.ts'

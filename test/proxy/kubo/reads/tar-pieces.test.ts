@@ -1,7 +1,7 @@
 /** `test/e2e/ipfs-proxy/faulty-reads.test.ts` has the archives of real Kubos. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TarPieces } from '../../../../proxy/kubo/reads/tar-pieces.ts'
+import { type Piece, TarPieces } from '../../../../proxy/kubo/reads/tar-pieces.ts'
 import { seededRandom } from '../../../support/long-run.ts'
 
 const random = seededRandom()
@@ -42,7 +42,7 @@ function archiveOf(files: Readonly<Record<string, Buffer>>) {
 /** Reads the bytes in chunks of random lengths. */
 function piecesOf(bytes: Buffer) {
   const tar = new TarPieces()
-  const pieces = []
+  const pieces: Piece[] = []
   for (let at = 0, length = 0; at < bytes.length; at += length) {
     length = 1 + below(1_500)
     pieces.push(...tar.read(bytes.subarray(at, at + length)))
