@@ -149,12 +149,12 @@ export const table: Readonly<Record<string, Command>> = {
     right: 'pin',
     isAllowedWithPrefix: true,
     does: 'Each root becomes a pin of the cluster. A failure is reported in its line as `PinErrorMsg`. With `pin-roots=false` the call passes to Kubo.',
-    options: { 'pin-roots': ['flag'] },
+    options: { 'pin-roots': ['flag'], silent: ['flag'] },
     // Also with `local-only`: a Kubo that has this option names no root, and an older one ignores it and pins them.
     isForCluster: call => call.flag('pin-roots', true),
     arguments: 'files',
     upload: dagImport,
-    kuboOptions: ['silent', 'stats', 'local-only', 'allow-big-block', ...Object.keys(fastProvide)]
+    kuboOptions: ['stats', 'local-only', 'allow-big-block', ...Object.keys(fastProvide)]
   },
   'repo/stat': repoStat,
   'stats/repo': { ...repoStat, does: 'The same as `repo/stat`.' },

@@ -93,7 +93,7 @@ export function withoutPins(upload: Upload): Upload {
     takesArchives: false,
     kuboFlags: [],
     async *lines({ call }, answer) {
-      for await (const line of answer.lines()) if (!call.flag('silent', false)) yield line
+      for await (const line of answer.lines()) if (!isSilent(call)) yield line
     },
     rootFinder: () => () => undefined
   }
@@ -103,7 +103,7 @@ export const add: Upload = {
   async *lines(context, answer, form) {
     const { call } = context
     const lines = pinRoots(context, addedEntries(context, answer, form))
-    for await (const line of lines) if (!call.flag('silent', false)) yield line
+    for await (const line of lines) if (!isSilent(call)) yield line
   },
   rootFinder(form) {
     const isRoot = form.rootTest()
@@ -148,10 +148,12 @@ export const dagPut: Upload = {
 export const dagImport: Upload = {
   takesArchives: true,
   // A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow.
-  lines: (context, answer, form) =>
-    pinRoots(context, entriesOf(dagImport, answer.lines(), form), {
+  async *lines(context, answer, form) {
+    const lines = pinRoots(context, entriesOf(dagImport, answer.lines(), form), {
       failedLine: (line, error) => line.replace('"PinErrorMsg":""', `"PinErrorMsg":${JSON.stringify(messageOf(error))}`)
-    }),
+    })
+    for await (const line of lines) if (!isSilent(context.call)) yield line
+  },
   rootFinder:
     () =>
     ({ Root }) =>
@@ -165,6 +167,11 @@ export const dagImport: Upload = {
     const content = Stats ? element('Stats', fields({ ...Stats })) : element('Root', fields({ Cid: Cid?.['/'] ?? '', PinErrorMsg }))
     return element('CarImportOutput', content)
   }
+}
+
+/** Of an import, Kubo silences only the text. */
+function isSilent(call: Call): boolean {
+  return call.flag('silent', false) && (call.name === 'add' || call.format === 'text')
 }
 
 /** @throws ClusterError with Kubo's message, at the first block that is too large */

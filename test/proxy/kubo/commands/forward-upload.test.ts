@@ -80,6 +80,9 @@ test('the cluster pins a root in the version that Kubo pins, and prints it in th
 test('the proxy applies the option silent itself, so that it sees the roots', async () => {
   const { pinned, text } = await rootsOf('silent=true', 'add', { Name: 'x', Hash: a, Size: '1' })
   assert.deepEqual([pinned, text], [[a], ''])
+  const root = { Root: { Cid: { '/': a }, PinErrorMsg: '' } }
+  assert.deepEqual(await rootsOf('silent=true&enc=text', 'dag/import', root), { pinned: [a], text: '' })
+  assert.notEqual((await rootsOf('silent=true', 'dag/import', root)).text, '')
 })
 
 // Evidence for: IPFS proxy, `add`
