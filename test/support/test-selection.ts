@@ -38,6 +38,7 @@ export const core: readonly string[] = [
   'test/e2e/kill.test.ts',
   'test/e2e/kubo-model.test.ts',
   'test/e2e/last-release/comparison.test.ts',
+  'test/e2e/old-versions.test.ts',
   'test/e2e/operator-errors.test.ts',
   'test/e2e/pin-lifecycle.test.ts',
   'test/e2e/placement.test.ts',
