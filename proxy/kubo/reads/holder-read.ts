@@ -42,6 +42,7 @@ interface Call {
 
 /** The state of one wait for progress. */
 interface Turn {
+  readonly beganMs: number
   /** The sources that are yet to be asked. */
   waiting: Source[]
   /** Those that would give the same useless answer again. */
@@ -56,6 +57,10 @@ type Outcome = Progress | KuboFailure | { readonly kind: 'timeout' } | undefined
 
 /** A holder whose Kubo has just restarted is unknown or refuses for a moment, so a download without any source looks for one this often. */
 const search = { times: 10, pauseMs: 500 } as const
+/** How long this Kubo may look for what a holder has failed at. A lookup in the public DHT takes some seconds. */
+const afterErrorMs = 30_000
+/** An answer that no other Kubo can continue breaks off after this silence. Compressing gigabytes of zeros gives no output for long. */
+const onlySourceMs = 120_000
 
 export class HolderRead {
   readonly #parts: HolderReadParts
@@ -109,8 +114,9 @@ export class HolderRead {
 
   /** Waits until a source has something new for the client, or none can be expected to. */
   async #nextOutcome(signal: AbortSignal): Promise<Outcome> {
-    const turn: Turn = { waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
-    this.#activeAtMs = performance.now()
+    const beganMs = performance.now()
+    const turn: Turn = { beganMs, waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
+    this.#activeAtMs = beganMs
     while (!signal.aborted) {
       const [source, step] = (await this.#firstStep()) ?? []
       if (source !== undefined && step !== undefined) {
@@ -120,7 +126,7 @@ export class HolderRead {
         if (step.kind === 'error') turn.failure = step
         if (step.kind !== 'broken') turn.exhausted.add(source)
       }
-      if (this.#options.timeout.isOver) return { kind: 'timeout' }
+      if (this.#options.timeout.isOver) return turn.failure ?? { kind: 'timeout' }
       if (!(await this.#askAnother(turn, { isSilent: step === undefined, signal }))) return turn.failure
     }
     return undefined
@@ -129,11 +135,11 @@ export class HolderRead {
   /** @returns `undefined` if no call is open, or all have become silent */
   async #firstStep(): Promise<readonly [Source, Step] | undefined> {
     const steps = [...this.#calls].map(([source, call]) => (call.next ??= call.attempt.next().then(step => [source, step] as const)))
-    while (steps.length > 0) {
-      const leftMs = this.#options.timeout.silentAtMs(this.#activeAtMs) - performance.now()
-      if (leftMs <= 0) break
+    const leftMs = (): number => this.#options.timeout.silentAtMs(this.#activeAtMs) - performance.now()
+    // The time may have passed in a search for holders, so a step that has arrived meanwhile is still taken.
+    for (let isSilent = steps.length === 0; !isSilent; isSilent = leftMs() <= 0) {
       const silence = Promise.withResolvers<undefined>()
-      using _timer = setTimeout(() => silence.resolve(undefined), Math.ceil(leftMs))
+      using _timer = setTimeout(() => silence.resolve(undefined), Math.max(1, Math.ceil(leftMs())))
       const first = await Promise.race([...steps, silence.promise])
       if (first !== undefined) return first
     }
@@ -170,9 +176,8 @@ export class HolderRead {
     const hasBegun = this.#current !== undefined
     let next = takeNext()
     if (next === undefined && (isSilent || isIdle)) {
-      // This Kubo may wait for ever for a block that no other has, and a holder has said why.
-      if (turn.failure !== undefined && [...this.#calls.keys()].every(source => source === ownKubo)) return false
-      if (!this.#mayChangeSource) return !isIdle
+      if (turn.failure !== undefined && this.#isHopeless(turn)) return false
+      if (!this.#mayChangeSource) return !isIdle && performance.now() - turn.beganMs < onlySourceMs
       if (isIdle && (!hasBegun || turn.searchesLeft-- === 0)) return false
       if (isIdle) await sleep(search.pauseMs)
       // A download may last for hours, so the holders at its start may no longer be the right ones.
@@ -184,6 +189,12 @@ export class HolderRead {
     if (next === ownKubo && isIdle && !hasBegun && turn.failure === undefined) return false
     if (next !== undefined && !signal.aborted) this.#ask(next)
     return true
+  }
+
+  /** After an error of a holder. This Kubo may find the block in the network, or wait for ever for one that no node has. */
+  #isHopeless({ beganMs }: Turn): boolean {
+    const isOnlyOwnLeft = this.#calls.size === 1 && this.#calls.has(ownKubo)
+    return this.#calls.size === 0 || (isOnlyOwnLeft && performance.now() - beganMs >= afterErrorMs)
   }
 
   get #mayChangeSource(): boolean {

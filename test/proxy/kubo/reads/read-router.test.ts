@@ -132,8 +132,10 @@ test('this Kubo answers if no holder takes the call, and an error stands only if
   assert.equal(String((await readWith({ own: answers('own error', 500) }, 'cat?arg=x', answers('bad block', 500))).body), 'own error')
 })
 
-test("a holder's error ends the wait of this Kubo, which may be for a block that no Kubo has", async () => {
-  assert.equal(String((await readWith({ own: silent }, 'cat?arg=x&timeout=4s', answers('bad block', 500))).body), 'bad block')
+test("after a holder's error this Kubo gets time to find the content, and then the error stands", async () => {
+  const read = async (own: Scripted, query = '') => String((await readWith({ own }, `cat?arg=x${query}`, answers('bad block', 500))).body)
+  const late: Scripted = (_, response) => void setTimeout(() => response.end('found'), 11_000)
+  assert.deepEqual(await Promise.all([read(late), read(silent), read(silent, '&timeout=1s')]), ['found', 'bad block', 'bad block'])
 })
 
 test('others are asked beside a silent holder, which may still answer, also if this Kubo is full', async () => {
@@ -144,6 +146,19 @@ test('others are asked beside a silent holder, which may still answer, also if t
   assert.equal(String((await readWith({ own: silent }, path, slow)).body), 'slow')
   const admitRead = async () => ({ mustBeOffline: true, signal: new AbortController().signal, [Symbol.dispose]() {} })
   assert.equal(String((await readWith({ own: answers('not found locally', 500), admitRead }, path, slow)).body), 'slow')
+})
+
+test('an answer that arrives during a slow search for more holders is taken', async () => {
+  const slow: Scripted = (_, response) => void setTimeout(() => response.end('slow'), 1_200)
+  await using holder = await ScriptedKubo.start({ cat: slow })
+  await using kubo = await ScriptedKubo.start({ cat: silent })
+  let searches = 0
+  const holdersForRead: FailoverApi['holdersForRead'] = async (paths, options) => {
+    if (searches++ > 0) await once(options.signal ?? assert.fail(), 'abort')
+    return clusterOf(holder).holdersForRead(paths, options)
+  }
+  await using proxy = await open(kubo, { ...clusterOf(holder), holdersForRead })
+  assert.equal((await call(proxy, 'cat?arg=x&timeout=2s')).text, 'slow')
 })
 
 test("the client's timeout counts once for all Kubos, before and after the first byte", async () => {
