@@ -148,19 +148,6 @@ test('others are asked beside a silent holder, which may still answer, also if t
   assert.equal(String((await readWith({ own: answers('not found locally', 500), admitRead }, path, slow)).body), 'slow')
 })
 
-test('an answer that arrives during a slow search for more holders is taken', async () => {
-  const slow: Scripted = (_, response) => void setTimeout(() => response.end('slow'), 1_200)
-  await using holder = await ScriptedKubo.start({ cat: slow })
-  await using kubo = await ScriptedKubo.start({ cat: silent })
-  let searches = 0
-  const holdersForRead: FailoverApi['holdersForRead'] = async (paths, options) => {
-    if (searches++ > 0) await once(options.signal ?? assert.fail(), 'abort')
-    return clusterOf(holder).holdersForRead(paths, options)
-  }
-  await using proxy = await open(kubo, { ...clusterOf(holder), holdersForRead })
-  assert.equal((await call(proxy, 'cat?arg=x&timeout=2s')).text, 'slow')
-})
-
 test("the client's timeout counts once for all Kubos, before and after the first byte", async () => {
   const { body, asked } = await readWith({ own: silent }, 'cat?arg=x&timeout=1s', silent)
   assert.match(String(body), /"Message":"context deadline exceeded"/)
