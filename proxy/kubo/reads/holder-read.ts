@@ -94,7 +94,7 @@ export class HolderRead {
   }
 
   async #serve(first: NonNullable<Outcome>, { response, signal }: Exchange): Promise<void> {
-    const { cors } = this.#options
+    const { cors, timeout } = this.#options
     if (first.kind === 'timeout')
       return new CommandAnswer(response, { format: 'json', isStream: false, headers: cors }).fail(new Error(deadlineExceeded))
     beginResponse(response, first.head, cors)
@@ -107,8 +107,8 @@ export class HolderRead {
     // Before the response ends, so that the client's next read finds the connection to the holder free.
     this.#endCalls()
     if (outcome?.kind === 'progress') response.end()
-    else if (outcome?.kind === 'timeout') endResponse(response, `X-Stream-Error: ${deadlineExceeded}`)
-    else if (outcome !== undefined && outcome.head.status === first.head.status) endResponse(response, outcome.trailers)
+    else if (outcome?.kind === 'error' && outcome.head.status === first.head.status) endResponse(response, outcome.trailers)
+    else if (outcome !== undefined && timeout.isOver) endResponse(response, `X-Stream-Error: ${deadlineExceeded}`)
     else response.abort()
   }
 

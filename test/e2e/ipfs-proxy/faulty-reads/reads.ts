@@ -51,7 +51,10 @@ export function drawRead(random: Random, pin: Cid): string {
   const drawPath = () => (random.chance(0.6) ? usual : random.any(others))
   const query = new URLSearchParams({ arg: `/ipfs/${pin}${drawPath()}` })
   if (withSeveralPaths.includes(command) && random.chance(0.2)) query.append('arg', `/ipfs/${pin}${drawPath()}`)
-  for (const name of [...(readable[command] ?? []), 'cid-base', 'upgrade-cidv0-in-output']) {
+  const names = [...(readable[command] ?? []), 'cid-base', 'upgrade-cidv0-in-output']
+  for (const [at, name] of names.entries()) {
+    // An alias follows its option. Of the two, Kubo would take either.
+    if (/^(\w|dht\w+)$/.test(name) && query.has(names[at - 1] ?? '')) continue
     const draw = values[`${command} ${name}`] ?? values[name] ?? (() => String(random.chance(0.75)))
     if (random.chance(0.12)) query.append(name, draw(random))
   }
