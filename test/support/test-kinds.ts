@@ -5,6 +5,7 @@ import { root } from './check-process.ts'
 
 /** These run real daemons or a browser, and get processor time to spare. All others are deterministic. */
 const withDaemons = [
+  // The two exceptions, in `last-release`, only read the script and the rules of its comparison.
   'test/e2e/**/!(script|differences).test.ts',
   'test/gc-stress/*.test.ts',
   'test/cli/{admission,bundle,completion,discovery,http-over-libp2p,inputs,invitations,joining,leaving,replacing}.test.ts',
