@@ -127,7 +127,7 @@ export function ipfsProxyPage(): string {
       '  `cat` without `offset` and `length` asks for the rest. Other reads begin again, and skip what the client has if it is the same; in the archive of `get`, the times may differ.',
       '  `get --compress` and `ls --stream` are never continued: they break off if their holder fails, or is silent for two minutes.',
       '- **`timeout`** counts once for all Kubos that are asked. With less than 20 s, the next is asked after a quarter of it.',
-      '- **Errors.** An error of a holder may be that of its copy. The client gets it if a second holder has the same before the first byte, or if this Kubo has not got further after 30 s.',
+      '- **Errors.** An error of a holder may be that of its copy. The client gets it if a second holder has the same before the first byte, or if this Kubo gets no further for two minutes.',
       '- The headers are those of the holder’s Kubo, except those for CORS.'
     ].join('\n'),
     [

@@ -29,10 +29,10 @@ const halfOfCores = Math.ceil(cores / 2)
 const phases: Readonly<Record<PhaseName, Phase>> = {
   /** Deterministic tests may fill the processors. Beside the next phase they get a low priority, and take what that leaves. */
   busy: { runningMin: cores, runningMax: 3 * cores, availableCoresMin: 0.2, sampleMs: 500, availableMs: ({ idle }) => idle },
-  /** Real daemons have real timeouts, which a starved process would miss. */
+  /** Real daemons have real timeouts, which a starved process would miss. A file needs half a core on average, and much more at times. */
   spare: {
     runningMin: halfOfCores,
-    runningMax: 2 * cores + halfOfCores,
+    runningMax: cores + halfOfCores,
     availableCoresMin: 0.35 * cores,
     sampleMs: 1_500,
     availableMs: ({ idle, nice }) => idle + nice

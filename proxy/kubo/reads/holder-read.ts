@@ -42,7 +42,6 @@ interface Call {
 
 /** The state of one wait for progress. */
 interface Turn {
-  readonly beganMs: number
   /** The sources that are yet to be asked. */
   waiting: Source[]
   /** Those that would give the same useless answer again. */
@@ -57,10 +56,11 @@ type Outcome = Progress | KuboFailure | { readonly kind: 'timeout' } | undefined
 
 /** A holder whose Kubo has just restarted is unknown or refuses for a moment, so a download without any source looks for one this often. */
 const search = { times: 10, pauseMs: 500 } as const
-/** How long this Kubo may look for what a holder has failed at. A lookup in the public DHT takes some seconds. */
-const afterErrorMs = 30_000
-/** An answer that no other Kubo can continue breaks off after this silence. Compressing gigabytes of zeros gives no output for long. */
-const onlySourceMs = 120_000
+/**
+ * After this silence a read is given up if only this Kubo is left after a holder's error, or if no other Kubo can continue the answer.
+ * Bitswap may ask for a block again only after half a minute, and compressing gigabytes of zeros gives no output for long.
+ */
+const lastSourceMs = 120_000
 
 export class HolderRead {
   readonly #parts: HolderReadParts
@@ -114,9 +114,8 @@ export class HolderRead {
 
   /** Waits until a source has something new for the client, or none can be expected to. */
   async #nextOutcome(signal: AbortSignal): Promise<Outcome> {
-    const beganMs = performance.now()
-    const turn: Turn = { beganMs, waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
-    this.#activeAtMs = beganMs
+    const turn: Turn = { waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
+    this.#activeAtMs = performance.now()
     while (!signal.aborted) {
       const [source, step] = (await this.#firstStep()) ?? []
       if (source !== undefined && step !== undefined) {
@@ -135,15 +134,15 @@ export class HolderRead {
   /** @returns `undefined` if no call is open, or all have become silent */
   async #firstStep(): Promise<readonly [Source, Step] | undefined> {
     const steps = [...this.#calls].map(([source, call]) => (call.next ??= call.attempt.next().then(step => [source, step] as const)))
-    const leftMs = (): number => this.#options.timeout.silentAtMs(this.#activeAtMs) - performance.now()
-    // The time may have passed in a search for holders, so a step that has arrived meanwhile is still taken.
-    for (let isSilent = steps.length === 0; !isSilent; isSilent = leftMs() <= 0) {
+    const beganMs = performance.now()
+    const leftMs = (): number => this.#options.timeout.silentAtMs(Math.max(beganMs, this.#activeAtMs)) - performance.now()
+    while (steps.length > 0 && leftMs() > 0) {
       const silence = Promise.withResolvers<undefined>()
-      using _timer = setTimeout(() => silence.resolve(undefined), Math.max(1, Math.ceil(leftMs())))
+      const timer = setTimeout(() => silence.resolve(undefined), Math.ceil(leftMs()))
       const first = await Promise.race([...steps, silence.promise])
+      clearTimeout(timer)
       if (first !== undefined) return first
     }
-    this.#activeAtMs = performance.now()
     return undefined
   }
 
@@ -176,8 +175,11 @@ export class HolderRead {
     const hasBegun = this.#current !== undefined
     let next = takeNext()
     if (next === undefined && (isSilent || isIdle)) {
-      if (turn.failure !== undefined && this.#isHopeless(turn)) return false
-      if (!this.#mayChangeSource) return !isIdle && performance.now() - turn.beganMs < onlySourceMs
+      const mayStillAnswer = !isIdle && performance.now() - this.#activeAtMs < lastSourceMs
+      if (!this.#mayChangeSource) return mayStillAnswer
+      // This Kubo would wait for ever for a block that no node has, and a holder has said why.
+      const isHolderAsked = [...this.#calls.keys()].some(source => source !== ownKubo)
+      if (turn.failure !== undefined && !isHolderAsked && !mayStillAnswer) return false
       if (isIdle && (!hasBegun || turn.searchesLeft-- === 0)) return false
       if (isIdle) await sleep(search.pauseMs)
       // A download may last for hours, so the holders at its start may no longer be the right ones.
@@ -189,12 +191,6 @@ export class HolderRead {
     if (next === ownKubo && isIdle && !hasBegun && turn.failure === undefined) return false
     if (next !== undefined && !signal.aborted) this.#ask(next)
     return true
-  }
-
-  /** After an error of a holder. This Kubo may find the block in the network, or wait for ever for one that no node has. */
-  #isHopeless({ beganMs }: Turn): boolean {
-    const isOnlyOwnLeft = this.#calls.size === 1 && this.#calls.has(ownKubo)
-    return this.#calls.size === 0 || (isOnlyOwnLeft && performance.now() - beganMs >= afterErrorMs)
   }
 
   get #mayChangeSource(): boolean {

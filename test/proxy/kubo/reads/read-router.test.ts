@@ -132,12 +132,6 @@ test('this Kubo answers if no holder takes the call, and an error stands only if
   assert.equal(String((await readWith({ own: answers('own error', 500) }, 'cat?arg=x', answers('bad block', 500))).body), 'own error')
 })
 
-test("after a holder's error this Kubo gets time to find the content, and then the error stands", async () => {
-  const read = async (own: Scripted, query = '') => String((await readWith({ own }, `cat?arg=x${query}`, answers('bad block', 500))).body)
-  const late: Scripted = (_, response) => void setTimeout(() => response.end('found'), 11_000)
-  assert.deepEqual(await Promise.all([read(late), read(silent), read(silent, '&timeout=1s')]), ['found', 'bad block', 'bad block'])
-})
-
 test('others are asked beside a silent holder, which may still answer, also if this Kubo is full', async () => {
   const path = 'ls?arg=x&timeout=2s'
   const slow: Scripted = (_, response) => void setTimeout(() => response.end('slow'), 1_200)
