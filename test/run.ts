@@ -104,8 +104,8 @@ function testChecks(): Check[] {
   return processes.flatMap((group, number) =>
     group.map((file): Check => {
       const variables = { TEST_CLOCK: process.env.TEST_CLOCK ?? clockFor(file), ...(kubo && runsDaemons(file) && { KUBO_BIN: kubo }) }
-      const check = runsAlone(file) ? testFile(file, variables) : groupedTestFile(file, `process ${number}`)
-      return { ...check, variables, after: buildsOf(file), phase: phaseOf(file) }
+      const check = runsAlone(file) ? testFile(file, variables) : groupedTestFile(file, `process ${number}`, variables)
+      return { ...check, after: buildsOf(file), phase: phaseOf(file) }
     })
   )
 }

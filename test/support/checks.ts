@@ -63,8 +63,8 @@ export function testFile(file: string, variables: Readonly<Record<string, string
 }
 
 /** The check that runs one test file in the process of its group. */
-export function groupedTestFile(file: string, group: string): Check {
-  return { name: file, command: process.execPath, args: [...nodeOptions(), 'test/support/shared-process.ts'], group }
+export function groupedTestFile(file: string, group: string, variables: Readonly<Record<string, string>> = {}): Check {
+  return { name: file, command: process.execPath, args: [...nodeOptions(variables), 'test/support/shared-process.ts'], group, variables }
 }
 
 let isEnding = false
