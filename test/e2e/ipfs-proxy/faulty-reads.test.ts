@@ -49,12 +49,14 @@ async function playRound(cluster: ReadCluster, fault: Fault, random: Random) {
   await cluster.untilReady(pin)
   const victim = cluster.arm(fault, { pin, atByte, random })
 
-  const [beganMs, hang] = [performance.now(), AbortSignal.timeout(hangMs)]
-  const answer = await post(`${cluster.proxyUrl}/${read}${timeout}&${mark}`, hang)
+  const [beganMs, hang] = [performance.now(), new AbortController()]
+  const timer = setTimeout(async () => hang.abort(await cluster.stateOfOwnKubo().catch(String)), hangMs)
+  const answer = await post(`${cluster.proxyUrl}/${read}${timeout}&${mark}`, hang.signal)
+  clearTimeout(timer)
 
   const what = `${fault} at member ${victim()} of ${pin.holders.join(' and ')}, byte ${atByte} of ${read}${timeout}`
   const finding = await Promise.try(() => {
-    assert.ok(!hang.aborted, 'it hangs')
+    assert.ok(!hang.signal.aborted, `it hangs, and ${hang.signal.reason}`)
     const hasTimedOut = /context deadline exceeded/.test(answer.error ?? String(answer.status === 200 ? '' : answer.body))
     if (isLost && hasTimedOut) checkDuration(what, { tookMs: performance.now() - beganMs, limitMs: timeoutMs + 1_000 })
     else assert.deepEqual(essenceOf(read, answer), essenceOf(read, expected))

@@ -117,6 +117,14 @@ export class ReadCluster implements AsyncDisposable {
     return () => victim
   }
 
+  /** Tells a read that hangs inside the first member's Kubo from one that the proxy has not passed to it. */
+  async stateOfOwnKubo(): Promise<string> {
+    const kubo = this.#world.kubo(0)
+    const [commands, wanted, connected] = await Promise.all([kubo.running(), kubo.call('bitswap/wantlist'), kubo.call('swarm/peers')])
+    const others = this.#world.kubos.flatMap(({ id }, number) => (connected.text.includes(id) ? number : []))
+    return `its Kubo runs [${commands}], is connected to the Kubos [${others}], and wants ${wanted.text.trim()}`
+  }
+
   /** Also disarms a fault that has not struck. */
   async repair(): Promise<void> {
     for (const link of this.#links) link.trapFor = () => undefined
