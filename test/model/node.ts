@@ -10,12 +10,13 @@ import { NodeBlocks } from '../../cli/up/built-in-node/blocks.ts'
 import { commandsOf } from '../../cli/up/built-in-node/commands.ts'
 import { formPartsOf } from '../../cli/up/built-in-node/multipart.ts'
 import { NodeNeighbours } from '../../cli/up/built-in-node/neighbours.ts'
-import { type Call, type Commands, createRpcServer } from '../../cli/up/built-in-node/rpc.ts'
+import { type Call, type Command, type Commands, createRpcServer } from '../../cli/up/built-in-node/rpc.ts'
 import { RpcError } from '../../cli/up/built-in-node/rpc-error.ts'
 import { Store } from '../../cli/up/built-in-node/store.ts'
 import { ownRecord } from '../../cluster/features/ipns/ipns-record.ts'
 import type { Cid } from '../../src/types.ts'
 import { testCid } from '../support/cids.ts'
+import { until } from '../support/until.ts'
 import { broken, type File, files, sizes } from './reference.ts'
 
 export const contentOf = (file: File): string => file.repeat(sizes[file])
@@ -33,10 +34,12 @@ export interface Published {
 export class ModelNode implements AsyncDisposable {
   readonly #store: Store
   readonly #server: Server
+  readonly #running: ReadonlySet<Call>
 
-  private constructor(store: Store, server: Server) {
+  private constructor(store: Store, server: Server, running: ReadonlySet<Call>) {
     this.#store = store
     this.#server = server
+    this.#running = running
   }
 
   static async start(folder: string, { port, published }: { readonly port: number; readonly published: Published }): Promise<ModelNode> {
@@ -47,9 +50,10 @@ export class ModelNode implements AsyncDisposable {
     const neighbours = new NodeNeighbours(store)
     const address = `/ip4/127.0.0.1/tcp/${port}/http/p2p/${id}`
     const commands = commandsOf({ folder, store, blocks: new NodeBlocks(store, neighbours), neighbours, id, address })
-    const server = createRpcServer(extended(commands, published))
+    const running = new Set<Call>()
+    const server = createRpcServer(counted(extended(commands, published), running))
     await once(server.listen(port, '127.0.0.1'), 'listening')
-    return new ModelNode(store, server)
+    return new ModelNode(store, server, running)
   }
 
   async add(file: File): Promise<void> {
@@ -64,10 +68,28 @@ export class ModelNode implements AsyncDisposable {
     return this.#store.pins.has(cidOf(file))
   }
 
+  /** A call goes on writing after its client has left, and the folder is removed next. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#server.closeAllConnections()
     await once(this.#server.close(), 'close')
+    await until('the calls of the node have ended', () => this.#running.size === 0)
   }
+}
+
+/** The same commands, whose calls are in `running` until they end. */
+function counted(commands: Commands, running: Set<Call>): Commands {
+  const countedOf = (command: Command): Command => ({
+    ...command,
+    async *run(call) {
+      running.add(call)
+      try {
+        yield* command.run(call)
+      } finally {
+        running.delete(call)
+      }
+    }
+  })
+  return Object.fromEntries(Object.entries(commands).map(([name, command]) => [name, countedOf(command)]))
 }
 
 function extended(commands: Commands, { blocks, records }: Published): Commands {
