@@ -1,6 +1,8 @@
 /** One call of a command: its arguments and options, parsed as Kubo parses them, with Kubo's error messages. */
 import { tryParse } from '../../../src/errors.ts'
 import { parseGoDuration } from '../../../src/text/codec.ts'
+import type { RequestHead } from '../http/head.ts'
+import { readQuery, splitTarget } from '../http/target.ts'
 import { type CidBase, isBaseName } from './cid-text.ts'
 
 /** Encodings of the answer that the proxy can write. Kubo refuses all others. */
@@ -116,7 +118,7 @@ function formatOf(encoding = 'json'): Format | undefined {
 }
 
 /** `undefined` if Kubo cannot read it: Kubo then answers without running the command. */
-export function timeoutOf(timeout: string | undefined): number | null | undefined {
+function timeoutOf(timeout: string | undefined): number | null | undefined {
   return timeout === undefined ? null : tryParse(() => Math.max(0, parseGoDuration(timeout)))
 }
 
@@ -124,6 +126,11 @@ export function timeoutOf(timeout: string | undefined): number | null | undefine
 function cidBaseOf(name: string | undefined, upgrades: boolean | undefined): CidBase | null {
   if (name === undefined || name === '') return upgrades ? { name: 'base32', upgrades } : null
   return { name, upgrades: upgrades ?? (name !== 'base58btc' && name !== 'z') }
+}
+
+/** The `timeout` of a request that passes to a Kubo. `null` if it has none, or one that Kubo will refuse. */
+export function timeoutMsOf({ target }: RequestHead): number | null {
+  return timeoutOf(readQuery(splitTarget(target).query).get('timeout')?.[0]) ?? null
 }
 
 /** Kubo's message when a `timeout` is over. */

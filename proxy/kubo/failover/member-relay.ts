@@ -12,13 +12,13 @@ import type { PeerId } from '../../../src/types.ts'
 import { reverseProxyOf } from '../../http/reverse-proxy.ts'
 import { type Gate, isCors } from '../access/gate.ts'
 import type { Ports } from '../access/origins.ts'
-import { deadlineExceeded, timeoutOf } from '../commands/call.ts'
+import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import type { ProxyWaitLevel } from '../commands/context.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import type { Header, ResponseWriter } from '../http/response-writer.ts'
-import { changedQuery, readQuery, splitTarget } from '../http/target.ts'
+import { changedQuery, splitTarget } from '../http/target.ts'
 import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { NamedCids } from '../leases/named-cids.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
@@ -198,9 +198,9 @@ export class MemberRelay implements Disposable {
   }
 }
 
-function readLimitMsOf({ target }: RequestHead): number | null {
-  const timeoutMs = timeoutOf(readQuery(splitTarget(target).query).get('timeout')?.[0])
-  return typeof timeoutMs === 'number' ? timeoutMs + timeoutGraceMs : null
+function readLimitMsOf(head: RequestHead): number | null {
+  const timeoutMs = timeoutMsOf(head)
+  return timeoutMs === null ? null : timeoutMs + timeoutGraceMs
 }
 
 /** The `ipfs` program repeats its secret in the query. */

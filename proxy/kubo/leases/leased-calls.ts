@@ -2,12 +2,11 @@
 import type { Lease, LeaseApi } from '../../../src/api/leases.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { AbortScope } from '../../../src/runtime/lifetime.ts'
-import { timeoutOf } from '../commands/call.ts'
+import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import type { Decision, FinalDecision } from '../http/connection.ts'
 import type { RequestHead } from '../http/head.ts'
 import type { Outcome, PassPermit } from '../http/pass-through.ts'
-import { readQuery, splitTarget } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
 import { contentReadOf } from '../reads/content-read.ts'
 import { NamedCids } from './named-cids.ts'
@@ -34,8 +33,7 @@ export function leasedCall(leases: LeaseApi, call: LeasedCall): Decision {
 async function store(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): Promise<FinalDecision> {
   const { storing, prefix } = call
   // These waits come before Kubo gets the call, so they have to end as Kubo would end it.
-  const ms = timeoutOf(readQuery(splitTarget(call.head.target).query).get('timeout')?.[0]) ?? null
-  using waiting = new AbortScope([signal], { ms, reason: () => new Error('context deadline exceeded') })
+  using waiting = new AbortScope([signal], { ms: timeoutMsOf(call.head), reason: () => new Error(deadlineExceeded) })
   using _subscription = call.upstream.onOutage(outage => waiting.abort(outage))
   using held = new DisposableStack()
   try {

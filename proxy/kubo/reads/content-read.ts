@@ -1,6 +1,6 @@
 /** Finds the calls that can make Kubo fetch blocks only to read them, and says which of them a holder may answer. */
 import { tryCid } from '../../../src/text/codec.ts'
-import { parseKuboFlag, timeoutOf } from '../commands/call.ts'
+import { parseKuboFlag, timeoutMsOf } from '../commands/call.ts'
 import { hasBody, type RequestHead } from '../http/head.ts'
 import { readQuery, splitTarget } from '../http/target.ts'
 
@@ -64,7 +64,7 @@ export function contentReadOf(head: RequestHead, path: string): ContentRead | un
   const fetchesOnlyFolders = (isOffline && canBeOffline) || command.endsWith('resolve')
   if (fetchesOnlyFolders && paths.length > 0 && paths.every(isRoot)) return undefined
   const isForAnyKubo = relayedReads.includes(command) && !isOffline
-  const timeoutMs = timeoutOf(query.get('timeout')?.[0]) ?? null
+  const timeoutMs = timeoutMsOf(head)
   return { command, paths, isForAnyKubo, canBeOffline, isOffline, continuation: continuationOf(command, query), timeoutMs }
 }
 

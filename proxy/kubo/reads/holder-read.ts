@@ -41,7 +41,7 @@ interface Call {
 }
 
 /** The state of one wait for progress. */
-interface Turn {
+interface Round {
   /** The sources that are yet to be asked. */
   waiting: Source[]
   /** Those that would give the same useless answer again. */
@@ -114,19 +114,19 @@ export class HolderRead {
 
   /** Waits until a source has something new for the client, or none can be expected to. */
   async #nextOutcome(signal: AbortSignal): Promise<Outcome> {
-    const turn: Turn = { waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
+    const round: Round = { waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
     this.#activeAtMs = performance.now()
     while (!signal.aborted) {
       const [source, step] = (await this.#firstStep()) ?? []
       if (source !== undefined && step !== undefined) {
         if (step.kind === 'progress') return this.#goOnWith(source, step)
         this.#endCall(source)
-        if (step.kind === 'error' && this.#isFinal(step, source, turn)) return step
-        if (step.kind === 'error') turn.failure = step
-        if (step.kind !== 'broken') turn.exhausted.add(source)
+        if (step.kind === 'error' && this.#isFinal(step, source, round)) return step
+        if (step.kind === 'error') round.failure = step
+        if (step.kind !== 'broken') round.exhausted.add(source)
       }
-      if (this.#options.timeout.isOver) return turn.failure ?? { kind: 'timeout' }
-      if (!(await this.#askAnother(turn, { isSilent: step === undefined, signal }))) return turn.failure
+      if (this.#options.timeout.isOver) return round.failure ?? { kind: 'timeout' }
+      if (!(await this.#askAnother(round, { isSilent: step === undefined, signal }))) return round.failure
     }
     return undefined
   }
@@ -160,16 +160,16 @@ export class HolderRead {
    * The error of a holder may be that of its copy. It stands if a second holder gives the same for the request as a whole, as for a path
    * that does not exist. The error of this Kubo is what the client would have got without holders.
    */
-  #isFinal({ body, trailers }: KuboFailure, source: Source, { failure }: Turn): boolean {
+  #isFinal({ body, trailers }: KuboFailure, source: Source, { failure }: Round): boolean {
     const isConfirmed = this.#current === undefined && failure?.trailers === trailers && failure.body.equals(body)
     return isConfirmed || source === ownKubo || this.#options.timeout.isOver
   }
 
   /** @returns whether waiting can still bring an answer */
-  async #askAnother(turn: Turn, { isSilent, signal }: { readonly isSilent: boolean; readonly signal: AbortSignal }): Promise<boolean> {
+  async #askAnother(round: Round, { isSilent, signal }: { readonly isSilent: boolean; readonly signal: AbortSignal }): Promise<boolean> {
     const takeNext = (): Source | undefined => {
-      turn.waiting = turn.waiting.filter(source => !this.#calls.has(source) && !turn.exhausted.has(source))
-      return turn.waiting.shift()
+      round.waiting = round.waiting.filter(source => !this.#calls.has(source) && !round.exhausted.has(source))
+      return round.waiting.shift()
     }
     const isIdle = this.#calls.size === 0
     const hasBegun = this.#current !== undefined
@@ -179,16 +179,16 @@ export class HolderRead {
       if (!this.#mayChangeSource) return mayStillAnswer
       // This Kubo would wait for ever for a block that no node has, and a holder has said why.
       const isHolderAsked = [...this.#calls.keys()].some(source => source !== ownKubo)
-      if (turn.failure !== undefined && !isHolderAsked && !mayStillAnswer) return false
-      if (isIdle && (!hasBegun || turn.searchesLeft-- === 0)) return false
+      if (round.failure !== undefined && !isHolderAsked && !mayStillAnswer) return false
+      if (isIdle && (!hasBegun || round.searchesLeft-- === 0)) return false
       if (isIdle) await sleep(search.pauseMs)
       // A download may last for hours, so the holders at its start may no longer be the right ones.
       this.#holders = await this.#parts.findHolders(signal)
-      turn.waiting = this.#sourcesInOrder()
+      round.waiting = this.#sourcesInOrder()
       next = takeNext()
     }
     // If nothing has come and nothing is awaited, the read passes to this Kubo in the plain way.
-    if (next === ownKubo && isIdle && !hasBegun && turn.failure === undefined) return false
+    if (next === ownKubo && isIdle && !hasBegun && round.failure === undefined) return false
     if (next !== undefined && !signal.aborted) this.#ask(next)
     return true
   }
