@@ -14,6 +14,7 @@ import type { Cid } from '../../src/types.ts'
 import type { Blocks } from '../kubo/blocks.ts'
 import { freeBytesAt, type ReportedSpace, type Threshold } from '../reports/member-space.ts'
 import type { FreeSpace, ReadRoom } from '../space/free-space.ts'
+import type { Supplier } from '../tracker/overdue/supplier.ts'
 import { hasMode, type Records } from '../tracker/records.ts'
 
 export interface ReadPermitsParts {
@@ -21,6 +22,7 @@ export interface ReadPermitsParts {
   readonly reported: () => ReportedSpace
   readonly records: Pick<Records, 'get'>
   readonly blocks: Pick<Blocks, 'presenceOf'>
+  readonly supplier: Pick<Supplier, 'serveRead'>
   readonly tasks: Pick<Tasks, 'run'>
   readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>
   readonly log: Log
@@ -123,7 +125,12 @@ export class ReadPermits {
     const read = { key, mustStop, stopped: new AbortController() }
     this.#watched.add(read)
     if (!this.#isWatching) this.#parts.tasks.run('watch the space that reads take', signal => this.#stopReadsWhenFull(signal))
-    return { mustBeOffline, signal: read.stopped.signal, [Symbol.dispose]: () => void this.#watched.delete(read) }
+    const served = this.#parts.supplier.serveRead()
+    const release = (): void => {
+      this.#watched.delete(read)
+      served[Symbol.dispose]()
+    }
+    return { mustBeOffline, signal: read.stopped.signal, [Symbol.dispose]: release }
   }
 
   async #stopReadsWhenFull(signal: AbortSignal): Promise<void> {

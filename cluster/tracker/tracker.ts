@@ -92,6 +92,7 @@ const graceMs = 1_000
 export class KuboTracker implements Tracker {
   readonly partial: PartialCopies
   readonly spaceGuard: SpaceGuard
+  readonly supplier: Pick<Supplier, 'serveRead'>
   readonly checks: CheckQueue
   readonly lossCheck: LossCheck
   readonly #parts: TrackerParts
@@ -209,6 +210,7 @@ export class KuboTracker implements Tracker {
     const spaceGuard = new SpaceGuard({ ...parts, partial })
     this.partial = partial
     this.spaceGuard = spaceGuard
+    this.supplier = supplier
     const providerLookups = new ProviderLookups({ ...parts, queue, members: parts.supplierSources.members, tasks })
     const onTick = () => providerLookups.check()
     const onInspected = () => {

@@ -38,7 +38,8 @@ export function buildAdmission(lower: LowerLayers, swarm: SwarmGuard): Admission
   const gate = new Admission({ isDenied: cid => features.parts.hooks.denials.isDenied(cid), swarm, space, leases })
   const otherMembers = () => later.parts.roster.candidates.filter(({ id }) => id !== self)
   const uploads = new UploadPermits({ admission: gate, swarm, space, tracker, otherMembers, clock })
-  const reads = new ReadPermits({ space, reported: () => informer.reportSection, records, blocks: kubo.blocks, tasks, clock, log })
+  const reported = () => informer.reportSection
+  const reads = new ReadPermits({ space, reported, records, blocks: kubo.blocks, supplier: tracker.supplier, tasks, clock, log })
   const uploaded = new UploadedContent({ store, pinset, kubo: ipfs.kuboOfProxy, reads, tasks, clock })
   return { gate, swarm, fragments, reads, uploads, grace, leases, uploaded }
 }

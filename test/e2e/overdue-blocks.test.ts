@@ -25,6 +25,7 @@ let mute: TestKubo
 /** Of the receiver's peer. */
 let client: FlotillaClient
 let daemons: Daemons
+const proxyUrls: string[] = []
 
 before(async () => {
   const start = async (configure?: (config: KuboConfig) => void) => owned.use(await TestKubo.start({ configure }))
@@ -44,6 +45,7 @@ async function join(number: number, { address, gateway }: TestKubo): Promise<Flo
     { gateway: `/ip4/127.0.0.1/tcp/${gateway}` }
   )
   await daemon.process.logs('ready')
+  proxyUrls[number] = daemon.proxy
   return daemon.client
 }
 
@@ -120,6 +122,24 @@ test('a tree comes from a member whose Bitswap sends nothing', async () => {
   await clientOf(mute).batches.write([...dags.below(root)], { purpose: 'restore' })
   await client.pin(root, everywhere)
   await untilWhole(root)
+})
+
+test('a read gets its blocks from a member whose Bitswap sends nothing, also while pins come and go', async () => {
+  const root = dags.tree(4, 3)
+  await clientOf(mute).batches.write([...dags.below(root)], { purpose: 'restore' })
+  const expected = await fetch(`${mute.url}/api/v0/dag/export?arg=${root}`, { method: 'POST' }).then(answer => answer.bytes())
+  let hasEnded = false
+
+  const reading = fetch(`${proxyUrls[1]}/api/v0/dag/export?arg=${root}&timeout=60s`, { method: 'POST' })
+    .then(answer => answer.bytes())
+    .finally(() => (hasEnded = true))
+  while (!hasEnded) {
+    const cid = await put(randomBytes(10))
+    await client.pin(cid, everywhere)
+    await untilWhole(cid)
+  }
+
+  assert.deepEqual(await reading, expected)
 })
 
 // Evidence for: Holders

@@ -1,7 +1,7 @@
 /**
  * Hands Kubo the blocks that it waits for, and that Bitswap does not bring. Bitswap takes an empty block for a missing one (boxo,
  * `getBlockSizes`), reads no message of more than 4 MiB, and can be held up by a frozen node. An empty block follows from its CID, and the
- * others come from the members. `pin/add` goes on meanwhile, and still decides alone that a copy is whole.
+ * others come from the members. `pin/add` goes on meanwhile, and still decides alone that a copy is whole. Clients' reads are served alike.
  */
 import { blockCid } from '../../../src/blocks/cids.ts'
 import type { Block, SizedBlock } from '../../../src/blocks/types.ts'
@@ -38,7 +38,7 @@ export interface SupplierSources {
 export interface SupplierParts extends SupplierSources {
   readonly fetches: () => readonly RunningFetch[]
   readonly tasks: Pick<Tasks, 'run' | 'signal'>
-  readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>
+  readonly clock: Pick<Clock, 'monotonicMs' | 'sleep' | 'every'>
   readonly log: Log
 }
 
@@ -48,6 +48,7 @@ type Offer = Map<Want, number | undefined>
 /** The wantlist is read at each check while a fetch has just paused, and otherwise once a second. Most pins end before either. */
 const freshPause = { fromMs: 200, toMs: 3_000 }
 const readIntervalMs = 1_000
+const checkMs = 250
 /** While Bitswap is stuck, each level of a DAG waits for the next reading. */
 const stuckIntervalMs = 40
 /** The least pause between two readings for each leaked want. Reading those then takes a few percent of a core, however many they are. */
@@ -70,6 +71,9 @@ export class Supplier {
   readonly #parts: SupplierParts
   readonly #oversized: OversizedBlocks
   readonly #wantlist = new Wantlist()
+  /** The clients' reads for which Kubo may be fetching, the oldest first. */
+  readonly #clientReads = new Set<{ readonly beganMs: number }>()
+  #ticker: Disposable | undefined
   /** Aborts all calls when the last fetch ends. */
   #calls: AbortScope | undefined
   /** When each member may be asked next. It gets one call at a time, and no call waits for that of another member. */
@@ -90,7 +94,7 @@ export class Supplier {
     const { fetches, clock } = this.#parts
     const nowMs = clock.monotonicMs()
     if (nowMs - this.#readMs < leakedWantMs * this.#wantlist.leakedCount) return
-    const pauses = fetches().map(({ idleMs }) => idleMs)
+    const pauses = [...fetches().map(({ idleMs }) => idleMs), ...(this.#mayClientWait ? [Number.POSITIVE_INFINITY] : [])]
     const isIntervalOver = nowMs - this.#readMs >= readIntervalMs
     const isWorthReading = (ms: number) =>
       this.#wantlist.isStuck(nowMs) || (ms >= freshPause.fromMs && (ms < freshPause.toMs || isIntervalOver))
@@ -106,13 +110,36 @@ export class Supplier {
     })
   }
 
+  /** Also supplies blocks while no pin runs, until the result is disposed of. Call it for a client's read that may make Kubo fetch. */
+  serveRead(): Disposable {
+    const { fetches, clock } = this.#parts
+    const read = { beganMs: clock.monotonicMs() }
+    this.#clientReads.add(read)
+    this.#ticker ??= clock.every(checkMs, () => this.check())
+    return {
+      [Symbol.dispose]: () => {
+        this.#clientReads.delete(read)
+        if (this.#calls !== undefined && fetches().length === 0) this.reset()
+        if (this.#clientReads.size > 0) return
+        this.#ticker?.[Symbol.dispose]()
+        this.#ticker = undefined
+      }
+    }
+  }
+
   /** Call it when no pin runs any more. */
   reset(): void {
-    if (this.#calls === undefined) return
+    if (this.#calls === undefined || this.#mayClientWait) return
     this.#calls.abort(new Error('no pin waits for blocks'))
     this.#calls[Symbol.dispose]()
     this.#calls = undefined
     this.#wantlist.clear(this.#parts.clock.monotonicMs())
+  }
+
+  /** The progress of a read is unknown here, so each one that lasts counts as stalled. The wantlist shows whether it is. */
+  get #mayClientWait(): boolean {
+    const [oldest] = this.#clientReads
+    return oldest !== undefined && this.#parts.clock.monotonicMs() - oldest.beganMs >= stalledMs
   }
 
   #checkWhileStuck(): void {
@@ -148,7 +175,7 @@ export class Supplier {
     const wants = this.#wantlist.all
     const stalled = fetches().filter(({ idleMs }) => idleMs >= stalledMs)
     this.#oversized.failFetches(stalled, wants)
-    if (members && (stalled.length > 0 || this.#wantlist.isStuck(nowMs))) this.#askAll(members(), nowMs)
+    if (members && (stalled.length > 0 || this.#mayClientWait || this.#wantlist.isStuck(nowMs))) this.#askAll(members(), nowMs)
     for (const want of wants) if (want.isEmpty && this.#isNeeded(want)) await this.#supply(want, new Uint8Array(), signal)
   }
 

@@ -33,6 +33,7 @@ function open(kubo: { diskBytes: number; limitBytes?: number }) {
     reported: () => ({ freeBytes: maxBytes, maxBytes }),
     records: { get: async cid => (cid === copy ? ({ isPinned: true, mode: 'recursive', isDamaged: false } as CopyRecord) : undefined) },
     blocks: { presenceOf: async path => (path === absent ? 'absent' : 'present') },
+    supplier: { serveRead: () => new DisposableStack() },
     tasks: { run: (_, task) => void task(new AbortController().signal) },
     clock,
     log: openLog({ level: 'silent', name: 'test' })

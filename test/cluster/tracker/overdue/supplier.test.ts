@@ -14,7 +14,7 @@ const [near, far] = ['near', 'far'] as PeerId[] as [PeerId, PeerId]
 const emptyFile = blockOf(new Uint8Array()).cid
 
 /** One fetch is stalled, and both members have all of `dags`. */
-function world() {
+function world({ hasFetch = true } = {}) {
   const [clock, dags] = [new ManualClock(), new Dags()]
   const kubo = {
     wants: new Set<Cid>(),
@@ -65,12 +65,12 @@ function world() {
     localBlocks: { walk: () => streamOf([]) },
     members: () => members,
     isDenied: cid => denied.has(cid),
-    fetches: () => [fetch],
+    fetches: () => (hasFetch ? [fetch] : []),
     tasks: new Tasks((_, error) => assert.ifError(error)),
     clock,
     log: openLog({ level: 'silent', name: 'test' })
   })
-  clock.every(250, () => supplier.check())
+  if (hasFetch) clock.every(250, () => supplier.check())
   const want = (cid = dags.leaf()) => {
     kubo.wants.add(cid)
     return cid
@@ -201,4 +201,23 @@ test('more leaked wants than are followed do not delay the empty file, and make 
   kubo.readings = 0
   await clock.advance(5_000)
   assert.ok(kubo.readings < 10, `${kubo.readings} readings`)
+})
+
+test('a read that lasts is served while no pin runs, also when pins end meanwhile, and a short one costs no call', async () => {
+  const { clock, kubo, supplier, want } = world({ hasFetch: false })
+  const short = supplier.serveRead()
+  await clock.advance(600)
+  short[Symbol.dispose]()
+  await clock.advance(5_000)
+  assert.equal(kubo.readings, 0)
+
+  const [long, cid] = [supplier.serveRead(), want()]
+  clock.every(100, () => supplier.reset())
+  await clock.advance(3_000)
+  assert.deepEqual(kubo.supplied, [cid])
+
+  long[Symbol.dispose]()
+  const { readings } = kubo
+  await clock.advance(5_000)
+  assert.equal(kubo.readings, readings)
 })
