@@ -394,6 +394,8 @@ export interface PeerHealth {
   readonly usedBytes?: number
   /** What its Kubo may store: `Datastore.StorageMax`, or less if its disk ends sooner. Absent if `usedBytes` is. */
   readonly totalBytes?: number
+  /** Set if small files use up the `blocks` or the `inodes` of its disk first. `usedBytes` is then their used share of `totalBytes`. */
+  readonly scarceResource?: string
   readonly queued: number
   readonly pinning: number
   readonly failed: number
@@ -713,6 +715,8 @@ export interface BalanceStatus {
   /** Moves that were taken back, because the new copy could not be fetched. */
   readonly failed: number
   readonly peers: readonly BalancedPeer[]
+  /** Set if `flotilla.auto_balance` has started it. */
+  readonly isAutomatic?: boolean
 }
 
 /** The pins that a drained peer keeps. */

@@ -1,5 +1,5 @@
 /** Plans the Kubo of a new member: a service of its own, or one that already runs and is only checked. */
-import { existsSync } from 'node:fs'
+import { existsSync, type StatsFs } from 'node:fs'
 import { mkdir, readdir, realpath, stat, statfs } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { cannotStart, invalid, messageOf } from '../../src/errors.ts'
@@ -25,6 +25,8 @@ const kuboPorts = [
 /** The rest is for the overhead of the file system, which Kubo does not count. */
 const storageShare = 0.9
 const freeBytesMin = 1e9
+/** Each block of Kubo takes an inode and at least 4 KiB. With up to twice that for each inode, hardly any content runs out of inodes first. */
+const bytesPerInodeMax = 8_192
 
 /** The content folder of an earlier installation. `undefined` if none has set up a Kubo. */
 export async function installedContent(machine: Machine): Promise<string | undefined> {
@@ -54,6 +56,24 @@ export async function kuboSteps(machine: Machine, content: string | undefined): 
     throw cannotStart(`${folder} is missing: mount its disk, or on a new disk run "install -d -o ipfs -m 700 ${folder}"`)
   const storage = installed === undefined ? [await storageStep(machine, folder)] : []
   return [...(await kuboProgramSteps(machine)), ...(await userSteps(machine, 'ipfs')), ...storage]
+}
+
+/** What to say about the disk of a new repository. It can still be formatted again. */
+export async function diskNotes(machine: Machine, content: string | undefined): Promise<readonly string[]> {
+  if ((await installedContent(machine)) !== undefined) return []
+  const folder = await realFolder(content ?? `${machine.root}${defaultContent}`)
+  return inodeNotes(folder, await statfs(existsSync(folder) ? folder : dirname(folder)))
+}
+
+export function inodeNotes(
+  folder: string,
+  { bavail, bsize, files, ffree }: Pick<StatsFs, 'bavail' | 'bsize' | 'files' | 'ffree'>
+): readonly string[] {
+  const bytesPerInode = (bavail * bsize * storageShare) / Math.max(1, ffree)
+  if (files === 0 || bytesPerInode <= bytesPerInodeMax) return []
+  const limit = `The disk of ${folder} has inodes for ${ffree.toLocaleString('en')} blocks, and each file takes at least one.`
+  const way = 'For such content, use a disk with XFS, or one made by "mkfs.ext4 -i 4096".'
+  return [`${limit} If files average less than ${sizeOrDash(Math.round(bytesPerInode))}, the inodes end before the space does. ${way}`]
 }
 
 /** @throws ClusterError `cannot_start` unless the Kubo of this configuration answers */

@@ -12,14 +12,15 @@ import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Blocks } from '../kubo/blocks.ts'
-import { freeBytesAt, type ReportedSpace, type Threshold } from '../reports/member-space.ts'
+import { freeBytesAt, hasReached, type ReportedSpace, type Threshold } from '../reports/member-space.ts'
+import type { Report } from '../reports/report.ts'
 import type { FreeSpace, ReadRoom } from '../space/free-space.ts'
 import type { Supplier } from '../tracker/overdue/supplier.ts'
 import { hasMode, type Records } from '../tracker/records.ts'
 
 export interface ReadPermitsParts {
   readonly space: Pick<FreeSpace, 'readRoom'>
-  readonly reported: () => ReportedSpace
+  readonly reported: () => ReportedSpace & Pick<Report, 'scarcity'>
   readonly records: Pick<Records, 'get'>
   readonly blocks: Pick<Blocks, 'presenceOf'>
   readonly supplier: Pick<Supplier, 'serveRead'>
@@ -79,6 +80,7 @@ export class ReadPermits {
   async hasReached(threshold: Threshold): Promise<boolean> {
     const { untilFullBytes } = await this.#recentRoom()
     const space = this.#parts.reported()
+    if (space.scarcity !== undefined && hasReached(threshold, space)) return true
     return untilFullBytes <= freeBytesAt(threshold, space) - freeBytesAt('full', space)
   }
 

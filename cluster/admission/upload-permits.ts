@@ -8,7 +8,9 @@ import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
+import { isOutOfSpace } from '../kubo/kubo-faults.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
+import type { KuboDisk } from '../reports/kubo-disk.ts'
 import type { FreeSpace } from '../space/free-space.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
 import { type Admission, rules } from './admission.ts'
@@ -18,6 +20,7 @@ export interface UploadPermitsParts {
   readonly admission: Pick<Admission, 'requireSwarm'>
   readonly swarm: Pick<SwarmGuard, 'refusal'>
   readonly space: Pick<FreeSpace, 'polledRoom' | 'polledRefusal' | 'reserve'>
+  readonly disk: Pick<KuboDisk, 'onOutOfSpace'>
   readonly tracker: Pick<KuboTracker, 'checkDisk' | 'checkForCollection' | 'isKuboDiskHung'>
   readonly otherMembers: () => readonly Candidate[]
   readonly clock: Clock
@@ -100,7 +103,7 @@ export class UploadPermits {
   }
 
   #newPermit({ prefix }: LeaseOptions): UploadPermit {
-    const { tracker, clock } = this.#parts
+    const { disk, tracker, clock } = this.#parts
     const held = new DisposableStack()
     const ended = new AbortController()
     if (prefix) this.#ofCustomers.add(ended)
@@ -123,7 +126,11 @@ export class UploadPermits {
       if (this.#uncheckedBytes >= this.#stepBytes) void this.#check()
       return this.#refusal
     }
-    return { count, signal: ended.signal, [Symbol.dispose]: () => held.dispose() }
+    const onKuboError = (message: string): void => {
+      // Kubo's errors can quote the upload, so a customer could fake this one.
+      if (!prefix && isOutOfSpace(message)) disk.onOutOfSpace()
+    }
+    return { count, onKuboError, signal: ended.signal, [Symbol.dispose]: () => held.dispose() }
   }
 
   #check(): Promise<void> {

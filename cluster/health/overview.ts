@@ -123,8 +123,9 @@ function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus
 }
 
 /** The sizes in the report of a Kubo that does not answer are out of date, and an older version reports none. */
-function sizeOf({ freeBytes, repoBytes, totalBytes }: Report): Pick<PeerHealth, 'usedBytes' | 'totalBytes'> {
-  return freeBytes === null || repoBytes === undefined || totalBytes === undefined ? {} : { usedBytes: repoBytes, totalBytes }
+function sizeOf({ freeBytes, repoBytes, totalBytes, scarcity }: Report): Pick<PeerHealth, 'usedBytes' | 'totalBytes' | 'scarceResource'> {
+  if (freeBytes === null || repoBytes === undefined || totalBytes === undefined) return {}
+  return { usedBytes: repoBytes, totalBytes, ...(scarcity && { scarceResource: scarcity.resource }) }
 }
 
 function merged<Fields>(all: readonly (Partial<Fields> | undefined)[]): Partial<Fields> {

@@ -16,6 +16,11 @@ export function kuboFaultOf(message: string): KuboFault | undefined {
   return /\d+\.log: /.test(message) ? 'database_failed' : 'write_failed'
 }
 
+/** Whether a message of Kubo says that its disk has no block or no inode left for it. */
+export function isOutOfSpace(message: string): boolean {
+  return /no space left on device|disk quota exceeded/.test(message)
+}
+
 export function isLoginRefusal(message: string): boolean {
   return message.startsWith('Kubo RPC Access Denied')
 }

@@ -70,6 +70,14 @@ export interface PinRequests {
 
 const cidText = z.string().transform(parseCid)
 /** Kubo's responses. It leaves out numbers that are 0. */
+export interface ReportedDisk {
+  readonly freeBytes: number
+  /** The magic number of `statfs`. */
+  readonly fileSystem?: number | undefined
+  /** `$IPFS_PATH`, as Kubo sees it. */
+  readonly folder?: string | undefined
+}
+
 const schemas = {
   pinAdd: z.object({ Pins: z.array(z.string()).nullish(), Progress: z.number().nullish(), Bytes: z.number().nullish() }),
   pinUpdate: z.object({ Pins: z.array(z.string()).min(1) }),
@@ -92,7 +100,10 @@ const schemas = {
   routingEvent: z.object({ Type: z.number(), Responses: z.array(z.object({ ID: z.string() })).nullish() }),
   repoStat: z.object({ RepoSize: z.number(), StorageMax: z.number() }),
   repoGcLine: z.object({ Key: z.object({ '/': cidText }).nullish(), Error: z.string().nullish() }),
-  diagSys: z.object({ diskinfo: z.object({ free_space: z.number(), total_space: z.number() }).nullish() }),
+  diagSys: z.object({
+    diskinfo: z.object({ free_space: z.number(), total_space: z.number(), fstype: z.string().nullish() }).nullish(),
+    environment: z.object({ IPFS_PATH: z.string().nullish() }).nullish()
+  }),
   resolve: z.object({ Path: z.string() }),
   id: z.object({ ID: z.string(), Addresses: z.array(z.string()).nullish(), AgentVersion: z.string().nullish() }),
   config: z.looseObject({ Datastore: z.looseObject({}) }),
@@ -485,12 +496,19 @@ export class Kubo implements AsyncDisposable {
     return { repoBytes: hasWrapped(RepoSize) ? 0 : RepoSize, maxBytes: StorageMax }
   }
 
-  /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
-  async diskSpace({ signal }: Abortable = {}): Promise<number | null> {
+  /** The disk of the repository. `null` if Kubo does not say. */
+  async disk({ signal }: Abortable = {}): Promise<ReportedDisk | null> {
     if (!this.#settings.checksDisk) return null
-    const diskinfo = (await this.#transport.jsonIfAllowed('diag/sys', schemas.diagSys, { signal }))?.diskinfo
+    const { diskinfo, environment } = (await this.#transport.jsonIfAllowed('diag/sys', schemas.diagSys, { signal })) ?? {}
+    if (!diskinfo) return null
     // On Linux, `total_space` is the free space for users other than root.
-    return diskinfo ? Math.min(diskinfo.free_space, diskinfo.total_space) : null
+    const freeBytes = Math.min(diskinfo.free_space, diskinfo.total_space)
+    return { freeBytes, fileSystem: Number(diskinfo.fstype) || undefined, folder: environment?.IPFS_PATH || undefined }
+  }
+
+  /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
+  async diskSpace(options: Abortable = {}): Promise<number | null> {
+    return (await this.disk(options))?.freeBytes ?? null
   }
 
   /** @param options.isSizeOnly the objects are not counted, because that takes long */

@@ -134,6 +134,12 @@ export class LocalBlocks {
     return root
   }
 
+  /** Removes blocks that have no pin, with one walk of the pins. Those that are absent or pinned are skipped. */
+  async removeUnpinned(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
+    const path = `block/rm?${cids.map(cid => `arg=${cid}&`).join('')}force=true`
+    await this.#transport.call({ path, onLine: () => true, signal, mayTakeLong: true })
+  }
+
   /** Whether the walk of all pins that {@link remove} needs ends in this time. It searches them for a block that does not exist. */
   async walksPinsWithin(ms: number, { signal }: Abortable): Promise<boolean> {
     const unknown = blockCidOf(withCodec(rawCodec, Uint8Array.of(0x12, 32, ...randomBytes(32))))

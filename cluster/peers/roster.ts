@@ -56,6 +56,7 @@ type Summary = Pick<
   | 'maxBytes'
   | 'totalBytes'
   | 'repoBytes'
+  | 'scarcity'
   | 'tags'
   | 'kuboError'
   | 'kuboGoneMs'
@@ -162,6 +163,7 @@ export class Roster {
       maxBytes: summary?.maxBytes,
       totalBytes: summary?.totalBytes,
       usedBytes: summary?.repoBytes,
+      overhead: summary?.scarcity && (summary.repoBytes ?? 0) / Math.max(1, summary.scarcity.contentBytes),
       kuboOutage,
       isKuboBlocked,
       isCollecting: summary?.isCollecting,

@@ -6,6 +6,8 @@ import type { ReportedSpace } from './member-space.ts'
 export interface MemberState extends ReportedSpace {
   /** The size of its Kubo's repository, with garbage, as last reported. An older version reports none. */
   readonly usedBytes?: number | undefined
+  /** The space that a byte of its content takes, if small files make that more than a byte. */
+  readonly overhead?: number | undefined
   /** This peer is connected to it. */
   readonly isAlive: boolean
   /** It answers, but applies no changes, and so does not learn of new pins. */

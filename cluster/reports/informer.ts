@@ -5,12 +5,16 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { KuboIdentity } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { KuboSpace } from '../tracker/space-guard.ts'
+import { type KuboSpace, writableBytes } from '../tracker/space-guard.ts'
+import type { Scarcity } from './disk-usage.ts'
+import type { KuboDisk } from './kubo-disk.ts'
 import { type ReportedSpace, reserveOf } from './member-space.ts'
 import type { Report } from './report.ts'
 
 export interface InformerParts {
-  readonly kubo: Pick<Kubo, 'id' | 'space' | 'diskSpace'>
+  readonly kubo: Pick<Kubo, 'id' | 'space' | 'disk'>
+  /** Absent in a follower, whose space is what its owner has granted. */
+  readonly disk?: Pick<KuboDisk, 'read'>
   /** Bytes that running pins still have to fetch, as far as their size is known. */
   readonly reservedBytes: () => number
   readonly clock: Clock
@@ -18,6 +22,8 @@ export interface InformerParts {
   /** Called after every change. */
   readonly onChange?: () => void
 }
+
+type Size = Required<Pick<Report, 'repoBytes' | 'maxBytes' | 'totalBytes'>> & Pick<Report, 'scarcity'>
 
 const retryMs = 2_000
 /** Polling interval while the tracker watches the free space. */
@@ -29,7 +35,7 @@ export class Informer {
   readonly #wakeup = new Wakeup()
   #identity: KuboIdentity = { id: null, addresses: [], error: 'Kubo was not asked yet' }
   #space: KuboSpace | null = null
-  #size: { readonly repoBytes: number; readonly maxBytes: number; readonly totalBytes: number } | undefined
+  #size: Size | undefined
   #polledMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: InformerParts, { intervalMs }: { intervalMs: number }) {
@@ -46,7 +52,8 @@ export class Informer {
   get freeBytes(): number | null {
     if (this.#space === null) return null
     const { limitBytes, diskBytes, reserveBytes } = this.#space
-    const free = Math.min(limitBytes, diskBytes ?? limitBytes) - this.#parts.reservedBytes()
+    const { scarcity, totalBytes = 0, repoBytes = 0 } = this.#size ?? {}
+    const free = Math.min(limitBytes, diskBytes ?? limitBytes, scarcity ? totalBytes - repoBytes : limitBytes) - this.#parts.reservedBytes()
     return free < reserveBytes ? 0 : free
   }
 
@@ -55,8 +62,8 @@ export class Informer {
     return this.#size?.maxBytes ?? null
   }
 
-  /** This member's space, as the others learn it. `repoBytes` is the size of Kubo's repository, with its garbage. */
-  get reportSection(): Pick<Report, keyof ReportedSpace | 'repoBytes'> {
+  /** This member's space, as the others learn it. */
+  get reportSection(): Pick<Report, keyof ReportedSpace | keyof Size> {
     return { freeBytes: this.freeBytes, ...this.#size }
   }
 
@@ -69,6 +76,11 @@ export class Informer {
   /** As {@link watchSpace}, without making the polls more frequent. */
   get lastSpace(): KuboSpace | null {
     return this.#space
+  }
+
+  /** Has the next poll begin at once. */
+  wake(): void {
+    this.#wakeup.wake()
   }
 
   /** Polls now. It rejects only if `signal` aborts. */
@@ -84,7 +96,7 @@ export class Informer {
 
   async #poll(signal: AbortSignal): Promise<number | undefined> {
     this.#polledMs = this.#parts.clock.monotonicMs()
-    const before = JSON.stringify([this.#identity, this.#space])
+    const before = JSON.stringify([this.#identity, this.#space, this.#size])
     try {
       this.#identity = await this.#parts.kubo.id({ signal })
       await this.#measure(signal)
@@ -93,21 +105,29 @@ export class Informer {
       this.#identity = { ...this.#identity, error: messageOf(error) }
       this.#space = null
     }
-    if (JSON.stringify([this.#identity, this.#space]) !== before) this.#parts.onChange?.()
+    if (JSON.stringify([this.#identity, this.#space, this.#size]) !== before) this.#parts.onChange?.()
     return this.#identity.error === '' ? undefined : retryMs
   }
 
   /** A large repository may be slow to report its size. The last known size is used meanwhile. */
   async #measure(signal: AbortSignal): Promise<void> {
-    const { kubo, log } = this.#parts
+    const { kubo, disk, log } = this.#parts
     try {
-      const [{ repoBytes, maxBytes }, diskBytes] = await Promise.all([kubo.space({ signal }), kubo.diskSpace({ signal })])
-      this.#size = { repoBytes, maxBytes, totalBytes: Math.min(maxBytes, repoBytes + (diskBytes ?? maxBytes)) }
-      this.#space = { limitBytes: Math.max(0, maxBytes - repoBytes), diskBytes, reserveBytes: reserveOf(maxBytes) }
+      const [{ repoBytes, maxBytes }, reported] = await Promise.all([kubo.space({ signal }), kubo.disk({ signal })])
+      const { scarcity, inodes } = (reported && (await disk?.read(reported, { repoBytes, maxBytes }))) ?? {}
+      const totalBytes = Math.min(maxBytes, repoBytes + (reported?.freeBytes ?? maxBytes))
+      const limits = { limitBytes: Math.max(0, maxBytes - repoBytes), reserveBytes: reserveOf(maxBytes), ...(inodes && { inodes }) }
+      this.#size = { maxBytes, ...(scarcity ? sizeByScarcity(scarcity, repoBytes) : { repoBytes, totalBytes }) }
+      this.#space = { ...limits, diskBytes: reported && writableBytes(reported.freeBytes, limits) }
     } catch (error) {
       if (this.#space === null) throw error
       signal.throwIfAborted()
       log.info({ reason: messageOf(error) }, 'kubo did not report its free space: using the last value')
     }
   }
+}
+
+/** All thresholds compare bytes, so the used share of the scarce resource is reported as that share of the total. */
+function sizeByScarcity({ resource, usedShare, totalBytes, isEstimate }: Scarcity, contentBytes: number): Omit<Size, 'maxBytes'> {
+  return { repoBytes: Math.round(usedShare * totalBytes), totalBytes, scarcity: { resource, contentBytes, isEstimate } }
 }

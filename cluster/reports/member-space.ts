@@ -3,7 +3,8 @@
  *
  * A Kubo's *total* is what it may store: `Datastore.StorageMax`, or less if its disk ends sooner. The last part of that is a *reserve*,
  * which nothing new may use. The rest is *usable*, and what is free of it is the member's *room*. Garbage counts as used, because Kubo
- * cannot tell it from pins without reading them all.
+ * cannot tell it from pins without reading them all. If the blocks or the inodes of the disk end sooner than Kubo's count of bytes says,
+ * the same share of the total counts as used (`disk-usage.ts`).
  */
 
 /** What a member reports of its space. An older version reports no total, and a Kubo that has never answered no limit either. */

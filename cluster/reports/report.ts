@@ -67,8 +67,10 @@ const shape = z.object({
   maxBytes: z.number().optional(),
   /** The same, or less if its disk ends sooner (`member-space.ts`). */
   totalBytes: z.number().optional(),
-  /** The size of its Kubo's repository, with garbage and manual pins. */
+  /** The size of its Kubo's repository, with garbage and manual pins. With `scarcity`, the used share of that resource times `totalBytes`. */
   repoBytes: z.number().optional(),
+  /** What runs out first, unless that is the bytes which Kubo counts (`disk-usage.ts`). `contentBytes` is that count. */
+  scarcity: z.object({ resource: z.enum(['blocks', 'inodes']), contentBytes: z.number(), isEstimate: z.boolean() }).optional(),
   /** Version and settings of its Kubo. Absent while that does not answer. */
   kuboSetup: z
     .object({

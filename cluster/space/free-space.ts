@@ -5,7 +5,7 @@ import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifet
 import { formatSize } from '../../src/text/size.ts'
 import { CopyError } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
-import type { KuboSpace, SpaceGuard } from '../tracker/space-guard.ts'
+import { type KuboSpace, type SpaceGuard, writableBytes } from '../tracker/space-guard.ts'
 import type { Fragments } from './fragments.ts'
 
 export interface FreeSpaceParts {
@@ -72,7 +72,7 @@ export class FreeSpace {
   /** The error for a write, if the last poll has found the disk at its reserve. */
   get polledRefusal(): ClusterError | undefined {
     if (this.polledRoom('promised') >= 0) return undefined
-    return noRoom(this.#parts.polled()?.diskBytes ?? 0, { isKept: false, share: 'promised' })
+    return noRoom(this.#left(this.#parts.polled()?.diskBytes ?? 0), { isKept: false, share: 'promised' })
   }
 
   /**
@@ -93,7 +93,7 @@ export class FreeSpace {
     if (!fits(share) && fits('promised')) await unlessAborted(fetches.estimateAll(), deadline(estimateMs)).catch(() => {})
     if (!fits(share)) {
       if (share !== 'half') fragments.onSpaceNeeded()
-      throw noRoom(reading.diskBytes, { isKept: fits('promised'), share, advice })
+      throw noRoom(this.#left(reading.diskBytes), { isKept: fits('promised'), share, advice })
     }
     this.#admittedBytes += bytes
     return { roomBytes: this.#roomOf(reading, share), [Symbol.dispose]: () => void (this.#endedBytes += bytes) }
@@ -109,6 +109,11 @@ export class FreeSpace {
     return { diskBytes, onDiskBytes, unpromisedBytes: onDiskBytes - fetches.promisedBytes, untilFullBytes }
   }
 
+  /** What the disk has left, for an error. */
+  #left(diskBytes: number): string {
+    return this.#parts.polled()?.inodes === 'exhausted' ? 'hardly any inodes' : `only ${formatSize(diskBytes)}`
+  }
+
   async #read(share: Share, options: Abortable): Promise<Reading> {
     const { kubo, clock } = this.#parts
     const atMs = clock.monotonicMs()
@@ -121,7 +126,7 @@ export class FreeSpace {
 
   #roomOf({ diskBytes, shownBytes }: Reading, share: Share): number {
     const { polled, fetches, fragments } = this.#parts
-    const freeBytes = diskBytes - (this.#admittedBytes - shownBytes)
+    const freeBytes = writableBytes(diskBytes, polled()) - (this.#admittedBytes - shownBytes)
     const usableBytes = freeBytes - (polled()?.reserveBytes ?? 0)
     switch (share) {
       case 'reserve':
@@ -153,8 +158,8 @@ interface Shortage {
   readonly advice?: string | undefined
 }
 
-function noRoom(diskBytes: number, { isKept, share, advice = 'add space or a peer' }: Shortage): ClusterError {
+function noRoom(left: string, { isKept, share, advice = 'add space or a peer' }: Shortage): ClusterError {
   if (isKept && share === 'half') return new CopyError('disk_full', 'its Kubo keeps the rest of its space for pins')
-  const cause = `the disk of this peer's Kubo has only ${formatSize(diskBytes)} left${isKept ? ', which running pins need' : ''}`
+  const cause = `the disk of this peer's Kubo has ${left} left${isKept ? ', which running pins need' : ''}`
   return new CopyError('disk_full', `${cause}: ${advice}. "flotilla ipfs gc" removes unpinned blocks, such as those of failed uploads`)
 }

@@ -1,6 +1,7 @@
 /**
  * Keeps a little space for a garbage collection on a full disk. Kubo begins one by writing the root of its MFS, and cannot go on without.
  * Removing a single block needs no write, so a Kubo whose disk is getting full has one block without a pin that is only there to be removed.
+ * One that may run out of inodes also has a few tiny ones, because the lists of an automatic collection need inodes too.
  */
 import { createHash } from 'node:crypto'
 import { blockCidOf, rawCid, rawCodec, withCodec } from '../../src/blocks/cids.ts'
@@ -13,6 +14,7 @@ import type { Cid, PeerId } from '../../src/types.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import { type CollectionWatchdog, mfsIsLocked } from '../kubo/collection-watchdog.ts'
 import type { Kubo } from '../kubo/kubo.ts'
+import { isOutOfSpace } from '../kubo/kubo-faults.ts'
 import type { LocalBlocks } from '../kubo/local-blocks.ts'
 import type { Informer } from '../reports/informer.ts'
 
@@ -20,7 +22,7 @@ export interface SpareBlockParts {
   readonly self: PeerId
   readonly kubo: Pick<Kubo, 'diskSpace'> & {
     readonly batches: Pick<BlockBatches, 'write'>
-    readonly localBlocks: Pick<LocalBlocks, 'has' | 'remove' | 'mfsRoot'>
+    readonly localBlocks: Pick<LocalBlocks, 'has' | 'removeUnpinned' | 'mfsRoot'>
     readonly watchdog: Pick<CollectionWatchdog, 'watch' | 'requireReadablePins'>
   }
   readonly informer: Pick<Informer, 'lastSpace'>
@@ -31,6 +33,7 @@ export interface SpareBlockParts {
 const spareBytes = 256 << 10
 /** A disk with more free space does not fill up between two polls. */
 const ampleBytes = 4 * 2 ** 30
+const spareInodes = 8
 /** A collection that the cluster has not started removes the block unnoticed. */
 const recheckMs = 60_000
 
@@ -42,14 +45,16 @@ export class SpareBlock {
   readonly worker: Worker = { name: 'spare block', intervalMs: 2_000, wakeup: this.#wakeup, work: signal => this.#store({ signal }) }
   readonly #parts: SpareBlockParts
   readonly #cid: Cid
+  readonly #tinyBlocks: readonly Block[]
 
   constructor(parts: SpareBlockParts) {
     this.#parts = parts
     this.#cid = spareBlockOf(parts.self).cid
+    this.#tinyBlocks = Array.from({ length: spareInodes }, (_, number) => blockOf(`spare inode ${number} of ${parts.self}`, 32))
   }
 
   is(cid: Cid | null): boolean {
-    return cid !== null && rawCid(cid) === this.#cid
+    return cid !== null && this.#cids.includes(rawCid(cid))
   }
 
   /**
@@ -58,11 +63,12 @@ export class SpareBlock {
    * @throws ClusterError `refused` if Kubo still cannot write, or cannot remove a block; `timeout` if it is stuck
    */
   async removeIfDiskIsFull(options: Abortable): Promise<void> {
-    const { kubo } = this.#parts
+    const { kubo, informer } = this.#parts
     const diskBytes = await kubo.diskSpace(options)
-    const isNearlyFull = diskBytes !== null && diskBytes < spareBytes
+    const isNearlyFull = (diskBytes !== null && diskBytes < spareBytes) || informer.lastSpace?.inodes === 'exhausted'
     if (!isNearlyFull && (await this.#tryWrite(options)) === undefined) return
-    if (await kubo.localBlocks.has(this.#cid, options)) await this.#remove(options)
+    const present = await this.#among(this.#cids, options)
+    if (present.length > 0) await this.#remove(present, options)
     // Before 0.43, Kubo would never answer the collection.
     const failure = await this.#tryWrite(options)
     if (failure !== undefined) throw refused(`nothing was collected: ${failure}. ${fullDiskAdvice}`)
@@ -71,6 +77,16 @@ export class SpareBlock {
   /** Call it after a collection, which removes the block like all garbage. */
   renew(): void {
     this.#wakeup.wake()
+  }
+
+  get #cids(): readonly Cid[] {
+    return [this.#cid, ...this.#tinyBlocks.map(({ cid }) => cid)]
+  }
+
+  /** Those of the blocks that Kubo has. */
+  async #among(cids: readonly Cid[], options: Abortable): Promise<readonly Cid[]> {
+    const isPresent = await Promise.all(cids.map(cid => this.#parts.kubo.localBlocks.has(cid, options)))
+    return cids.filter((_, at) => isPresent[at])
   }
 
   /**
@@ -85,23 +101,30 @@ export class SpareBlock {
     } catch (error) {
       if (isFault(error, 'timeout') && !options.signal?.aborted) throw mfsIsLocked()
       if (!isFault(error, 'kubo_error')) throw error
-      return /no space left on device|disk quota exceeded/.test(error.message) ? messageOf(error) : undefined
+      return isOutOfSpace(error.message) ? messageOf(error) : undefined
     }
   }
 
-  async #remove(options: Abortable): Promise<void> {
+  async #remove(cids: readonly Cid[], options: Abortable): Promise<void> {
     const { localBlocks, watchdog } = this.#parts.kubo
     await watchdog.requireReadablePins(options)
     using watch = watchdog.watch(options)
-    await localBlocks.remove(this.#cid, watch)
+    await localBlocks.removeUnpinned(cids, watch)
   }
 
   async #store({ signal }: Abortable): Promise<number | undefined> {
     const { self, kubo, informer, isCollecting } = this.#parts
-    const { diskBytes = null, reserveBytes = 0 } = informer.lastSpace ?? {}
-    if (diskBytes === null || diskBytes >= ampleBytes || diskBytes < reserveBytes + spareBytes || isCollecting()) return undefined
+    const { diskBytes = null, reserveBytes = 0, inodes = 'ample' } = informer.lastSpace ?? {}
+    if (diskBytes === null || diskBytes < reserveBytes + spareBytes || isCollecting()) return undefined
+    const wanted = [...(diskBytes < ampleBytes ? [spareBlockOf(self)] : []), ...(inodes === 'ample' ? [] : this.#tinyBlocks)]
+    if (wanted.length === 0) return undefined
     try {
-      if (!(await kubo.localBlocks.has(this.#cid, { signal }))) await kubo.batches.write([spareBlockOf(self)], { purpose: 'fetch', signal })
+      const present = await this.#among(
+        wanted.map(({ cid }) => cid),
+        { signal }
+      )
+      const missing = wanted.filter(({ cid }) => !present.includes(cid))
+      if (missing.length > 0) await kubo.batches.write(missing, { purpose: 'fetch', signal })
     } catch (error) {
       // A Kubo that is down or full has a problem of its own.
       if (!(error instanceof ClusterError)) throw error
@@ -112,7 +135,11 @@ export class SpareBlock {
 
 /** No file system can compress these bytes. They differ between peers, so that announcing them does not mark a Kubo as part of a cluster. */
 export function spareBlockOf(self: PeerId): Block {
-  const bytes = createHash('shake256', { outputLength: spareBytes }).update(`spare block of ${self}`).digest()
+  return blockOf(`spare block of ${self}`, spareBytes)
+}
+
+function blockOf(seed: string, outputLength: number): Block {
+  const bytes = createHash('shake256', { outputLength }).update(seed).digest()
   const digest = createHash('sha256').update(bytes).digest()
   return { cid: blockCidOf(withCodec(rawCodec, Uint8Array.of(0x12, digest.length, ...digest))), bytes }
 }

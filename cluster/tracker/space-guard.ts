@@ -11,6 +11,7 @@ import type { Cid } from '../../src/types.ts'
 import { CopyError } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
+import type { InodeSupply } from '../reports/disk-usage.ts'
 import type { Attempt } from './executor.ts'
 import { Preempted } from './fetch-monitor.ts'
 import { isRunning, missingBytesOf, stalledFetchMs } from './operation.ts'
@@ -34,6 +35,13 @@ export interface KuboSpace {
   readonly diskBytes: number | null
   /** With fewer bytes left than this, Kubo counts as full: pins are still being fetched, and a full disk can damage a repository. */
   readonly reserveBytes: number
+  /** Absent if Kubo's blocks need no inodes, or it does not report its file system. */
+  readonly inodes?: InodeSupply
+}
+
+/** The free bytes of a disk as writers should see them. One whose inodes are at their reserve counts as being within that of its bytes. */
+export function writableBytes(freeBytes: number, space: Pick<KuboSpace, 'reserveBytes' | 'inodes'> | null): number {
+  return space?.inodes === 'exhausted' ? Math.min(freeBytes, Math.floor(space.reserveBytes / 2)) : freeBytes
 }
 
 /** What is known of the space that one attempt needs. */
@@ -246,7 +254,7 @@ export class SpaceGuard {
   }
 
   /** Offers the pin to other peers. If none takes it, it fails on a full disk, and goes on beyond `StorageMax`. */
-  async #refuse({ attempt, isDiskFull }: Misfit, { diskBytes, reserveBytes }: KuboSpace): Promise<void> {
+  async #refuse({ attempt, isDiskFull }: Misfit, { diskBytes, reserveBytes, inodes }: KuboSpace): Promise<void> {
     if (!attempt.isCurrent()) return
     const { cid, size } = attempt.operation()
     const [bytes, promised] = [this.#bytesOf(attempt), this.#heldBefore(attempt)]
@@ -255,9 +263,8 @@ export class SpaceGuard {
     if (isTaken || !isDiskFull) return
     const others = promised > 0 ? `, earlier pins need ${formatSize(promised)}` : ''
     const need = bytes ? `, ${formatSize(reserveBytes)} must stay free${others}, and this pin needs ${formatSize(bytes)} more` : ''
-    attempt.abort(
-      new CopyError('disk_full', `the disk of its Kubo has ${formatSize(diskBytes ?? 0)} left${need}: make room there, or add a peer`)
-    )
+    const left = inodes === 'exhausted' ? 'hardly any inodes left' : `${formatSize(diskBytes ?? 0)} left${need}`
+    attempt.abort(new CopyError('disk_full', `the disk of its Kubo has ${left}: make room there, or add a peer`))
   }
 }
 

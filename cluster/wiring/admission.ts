@@ -37,7 +37,7 @@ export function buildAdmission(lower: LowerLayers, swarm: SwarmGuard): Admission
   const leases = new Leases({ grace, nowMs })
   const gate = new Admission({ isDenied: cid => features.parts.hooks.denials.isDenied(cid), swarm, space, leases })
   const otherMembers = () => later.parts.roster.candidates.filter(({ id }) => id !== self)
-  const uploads = new UploadPermits({ admission: gate, swarm, space, tracker, otherMembers, clock })
+  const uploads = new UploadPermits({ admission: gate, swarm, space, disk: ipfs.disk, tracker, otherMembers, clock })
   const reported = () => informer.reportSection
   const reads = new ReadPermits({ space, reported, records, blocks: kubo.blocks, supplier: tracker.supplier, tasks, clock, log })
   const uploaded = new UploadedContent({ store, pinset, kubo: ipfs.kuboOfProxy, reads, tasks, clock })

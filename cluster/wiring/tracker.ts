@@ -1,4 +1,5 @@
 /** Builds what this peer does with its Kubo: the pins that it should hold, its free space, and connections to other Kubos. */
+import { statfs } from 'node:fs/promises'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -16,6 +17,7 @@ import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import { holds } from '../placement/allocator.ts'
 import { Findability } from '../reports/findability.ts'
 import { Informer } from '../reports/informer.ts'
+import { KuboDisk } from '../reports/kubo-disk.ts'
 import { KuboSetup } from '../reports/kubo-setup.ts'
 import { isKuboUpIn } from '../reports/report.ts'
 import { UpstreamCheck } from '../reports/upstream-check.ts'
@@ -141,8 +143,14 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
   )
   // The informer and the tracker need each other: one knows Kubo's free space, the other how much of it running pins will take.
   const intervalMs = settings.informerIntervalMs
-  const informer: Informer = new Informer({ kubo, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
-  const kuboSetup = new KuboSetup({ kubo, onChange }, { ...settings.kubo, intervalMs })
+  const hasFiles = () => kuboSetup.reportSection?.blockstore === undefined
+  const failure = () => tracker.kuboFailure?.text
+  const disk = new KuboDisk(
+    { kubo, statfs, hasFiles, failure, onChange: () => informer.wake(), tasks, clock },
+    { ownFolder: settings.dataFolder }
+  )
+  const informer: Informer = new Informer({ kubo, disk, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
+  const kuboSetup: KuboSetup = new KuboSetup({ kubo, onChange }, { ...settings.kubo, intervalMs })
   const pinned = () => tracker.counts().pinned
   const findability = new Findability({ kubo, pinned, clock, onChange }, { hasGateway: settings.gateway !== null })
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }, openGate))
@@ -178,6 +186,7 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     /** Listeners of this peer, which end before the tracker does. */
     subscriptions,
     informer,
+    disk,
     kuboSetup,
     findability,
     proxyKubo,

@@ -58,7 +58,7 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
   },
   flotilla_kubo_used_bytes: {
     unit: 'bytes',
-    help: 'Size of the repository of the Kubo of this peer, with garbage; absent while this is unknown',
+    help: 'Size of the repository of the Kubo of this peer, with garbage, or more if small files use up the blocks or inodes of its disk first; absent while this is unknown',
     read: overview => own(overview)?.usedBytes
   },
   flotilla_kubo_total_bytes: {

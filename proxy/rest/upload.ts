@@ -224,7 +224,7 @@ class KuboStorage implements Disposable {
       archives,
       cutOff: this.#cutOff.signal
     })
-    uploaded.catch(() => {}) // it is aborted if `#pinSeparately` wins the race
+    uploaded.catch(error => lease.permit?.onKuboError?.(messageOf(error))) // it is also aborted if `#pinSeparately` wins the race
     this.#kubo = await Promise.race([uploaded, this.#pinnedSeparately.promise])
     const values = reportedTo(lease, this.#kubo.values)
     return options.command === 'add' ? fileLines(values, this.#formRoots, this.#firstPart) : archiveLines(values, options, this.#firstPart)
@@ -341,9 +341,14 @@ function tapOf({ uploads, kubo, log }: UploadParts, { options, caller }: UploadC
 
 /** Passes Kubo's lines on, and to the lease too. */
 async function* reportedTo(lease: UploadLease, values: AsyncIterable<unknown>): AsyncGenerator<unknown, void, undefined> {
-  for await (const value of values) {
-    lease.onLine(JSON.stringify(value))
-    yield value
+  try {
+    for await (const value of values) {
+      lease.onLine(JSON.stringify(value))
+      yield value
+    }
+  } catch (error) {
+    lease.permit?.onKuboError?.(messageOf(error))
+    throw error
   }
   lease.onStored()
 }

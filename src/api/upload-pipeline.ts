@@ -25,6 +25,8 @@ export interface UploadApi extends LeaseApi {
 export interface UploadPermit extends Disposable {
   /** Counts bytes of the upload before Kubo gets them. @returns why the upload must end instead */
   count(bytes: number): ClusterError | undefined
+  /** Call it with the text of an error with which Kubo has ended the upload. */
+  onKuboError?(message: string): void
   /** Aborts with ClusterError `kubo_unreachable` if Kubo's disk hangs, or as `Lease.signal` does. */
   readonly signal: AbortSignal
 }

@@ -262,9 +262,10 @@ function peerRow(peer: PeerHealth): readonly (string | number)[] {
   return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', usedOf(peer), sizeOrDash(peer.freeBytes), ...counts, checked]
 }
 
-/** `42 % of 50 GB` */
-function usedOf({ usedBytes, totalBytes }: PeerHealth): string {
-  return usedBytes === undefined || !totalBytes ? '-' : `${Math.round((100 * usedBytes) / totalBytes)} % of ${formatBytes(totalBytes)}`
+/** `42 % of 50 GB`, or `42 % of inodes` */
+function usedOf({ usedBytes, totalBytes, scarceResource }: PeerHealth): string {
+  if (usedBytes === undefined || !totalBytes) return '-'
+  return `${Math.round((100 * usedBytes) / totalBytes)} % of ${scarceResource === 'inodes' ? 'inodes' : formatBytes(totalBytes)}`
 }
 
 function copiesOf({ copies }: Overview): string {

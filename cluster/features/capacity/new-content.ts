@@ -11,7 +11,7 @@ import { kuboKeyOf, takersAmong } from '../../placement/move-estimates.ts'
 import type { Factors } from '../../placement/replication.ts'
 import { roomUntil } from '../../reports/member-space.ts'
 
-/** A member in the calculation. Its `freeBytes` are the room that is left. */
+/** A member in the calculation. Its `freeBytes` are the room that is left, for content like that which it has. */
 type Disk = Pick<Candidate, 'id' | 'isAlive' | 'location'> & { freeBytes: number }
 
 /** The pins that stand for all new content. Their random holders cause an error of a few percent, and each costs a hash for each disk. */
@@ -40,8 +40,8 @@ export function roomForNewContent(members: readonly Candidate[], { min, max }: F
 }
 
 function diskOf(member: Candidate): Disk {
-  const { id, location = [] } = member
-  return { id, location, isAlive: true, freeBytes: Math.max(0, Math.floor(roomUntil('full', member) ?? 0)) }
+  const { id, location = [], overhead = 1 } = member
+  return { id, location, isAlive: true, freeBytes: Math.max(0, Math.floor((roomUntil('full', member) ?? 0) / overhead)) }
 }
 
 /** Uses up the room of `disks` until fewer than `copies` of them have any. */

@@ -13,6 +13,13 @@ export const autoGcOffSection = reportSection('isAutoGcOff', z.boolean())
 
 export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: Report): DetectedProblem {
   const { kuboDiskBytes: diskBytes, held } = report
+  if (report.scarcity?.resource === 'inodes')
+    return detected(
+      'kubo-full',
+      ofPeer(id, 'act'),
+      `${name}: small files have used up the inodes of its Kubo's disk, so it takes no new pins`,
+      ...adviceForSmallFiles(report)
+    )
   if (diskBytes === undefined)
     return detected(
       'kubo-full',
@@ -44,10 +51,22 @@ const adviceForPins = [
 export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
   const { maxBytes, totalBytes, held } = report
   if (!freeBytes || maxBytes === undefined || freeBytes >= freeBytesAt('nearly full', { maxBytes, totalBytes })) return []
+  const details = ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes })
+  if (report.scarcity !== undefined) {
+    const { resource, isEstimate } = report.scarcity
+    const percent = Math.floor((100 * freeBytes) / (totalBytes ?? maxBytes))
+    const left = `${isEstimate ? 'an estimated ' : ''}${percent} % of its ${resource === 'inodes' ? 'inodes' : 'space'} are free`
+    return detected(
+      'kubo-nearly-full',
+      details,
+      `${name}: small files will fill the disk of its Kubo soon, ${left}`,
+      ...adviceForSmallFiles(report)
+    )
+  }
   const what = `${name}: its Kubo will be full soon, ${Math.floor((100 * freeBytes) / maxBytes)} % of Datastore.StorageMax are free`
   return detected(
     'kubo-nearly-full',
-    ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes }),
+    details,
     what,
     ...adviceForGarbage(report),
     adviceForLimit(report),
@@ -61,6 +80,20 @@ export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
 function adviceForGarbage(report: Report): readonly string[] {
   const setting = 'With flotilla.auto_gc in its service.json, the peer does that by itself'
   return ['"flotilla ipfs gc" deletes the blocks that have no pin', ...(autoGcOffSection.of(report) ? [setting] : [])]
+}
+
+function adviceForSmallFiles(report: Report): readonly string[] {
+  const cause =
+    report.scarcity?.resource === 'inodes'
+      ? 'Each block takes an inode, which "df -i" shows'
+      : 'Each block takes at least 4 KiB, which "df" shows and Kubo does not count'
+  return [
+    cause,
+    ...adviceForGarbage(report),
+    'If a collection frees too little, enlarge the disk',
+    ...adviceForPins,
+    ...adviceForHeld(report.held)
+  ]
 }
 
 function adviceForLimit(report: Report): string {

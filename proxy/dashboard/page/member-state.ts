@@ -20,6 +20,7 @@ export function spaceOf(member: Member): { readonly used: number; readonly free:
 /** Such as `128 MB` and `used of 500 MB`. An older version reports only its free space. */
 export function spaceLabel(member: Member): readonly [amount: string, caption: string] | undefined {
   const { used, free, max } = spaceOf(member)
+  if (max && member.scarceResource === 'inodes') return [`${Math.round((100 * used) / max)} %`, 'of inodes used']
   if (max !== null) return [formatBytes(used), `used of ${formatBytes(max)}`]
   return free === null ? undefined : [formatBytes(free), 'free']
 }

@@ -69,7 +69,8 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
   const onRoot = (cid: Cid) => tap?.onRoot(cid)
   const hasPinned = async (cid: Cid) => parts.meter?.refusal === undefined && (await isPinnedInKubo(parts, cid))
   const { response } = exchange
-  const answer = new UploadAnswer({ upstream, response, signal, endBody: sent.cutOff, onLine, onSucceeded: () => lease?.onStored() })
+  const onEnd = { onSucceeded: () => lease?.onStored(), onFailed: (text: string) => lease?.permit?.onKuboError?.(text) }
+  const answer = new UploadAnswer({ upstream, response, signal, endBody: sent.cutOff, onLine, ...onEnd })
   try {
     await sendAnswer(upload, { ...parts, roots, onRoot, hasPinned }, answer, sent)
   } finally {

@@ -24,6 +24,8 @@ interface UploadAnswerParts {
   readonly onLine: (line: string) => void
   /** Called as soon as the answer has ended without an error, however many of its lines still wait. */
   readonly onSucceeded: () => void
+  /** Gets the error in the trailer, or the body of a refusal. */
+  readonly onFailed: (text: string) => void
 }
 
 /** Reads Kubo's response with backpressure. */
@@ -49,7 +51,7 @@ export class UploadAnswer implements Disposable {
   /** Why the connection or the call ended early. */
   error: unknown
 
-  constructor({ upstream, response, signal, endBody, onLine, onSucceeded }: UploadAnswerParts) {
+  constructor({ upstream, response, signal, endBody, onLine, onSucceeded, onFailed }: UploadAnswerParts) {
     this.#upstream = upstream
     this.#endBody = endBody
     this.#onLine = onLine
@@ -65,7 +67,9 @@ export class UploadAnswer implements Disposable {
         this.#trailers = trailers
         this.hasReachedEnd = true
         this.isWhole = !this.#isAbandoned
-        if (this.isClean && !this.#isRefusal) onSucceeded()
+        const failure = this.#isRefusal ? Buffer.concat(this.#chunks).toString('utf8') : this.streamError()
+        if (failure !== undefined) onFailed(failure)
+        else if (this.isWhole) onSucceeded()
         this.#end()
         this.#ended.resolve()
       }

@@ -62,6 +62,7 @@ export const peerHealthJson = object<PeerHealth>({
   tags: optional('tags', textMap),
   usedBytes: optional('used_bytes', number),
   totalBytes: optional('total_bytes', number),
+  scarceResource: optional('scarce_resource', text),
   heldBytes: optional('held_bytes', number),
   blockIndex: optional('block_index', indexProgressJson),
   fetching: optional('fetching', transferJson),
@@ -86,6 +87,8 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   scrub_end_age_ms: 'time since its last scrub ended',
   used_bytes: "the size of its Kubo's repository, with garbage; absent if it is unknown",
   total_bytes: 'what its Kubo may store: `Datastore.StorageMax`, or less if its disk ends sooner',
+  scarce_resource:
+    '`blocks` or `inodes`, if small files use up those of its disk first. `used_bytes` is then their used share of `total_bytes`',
   held_bytes: 'the size of the content of removed pins that its Kubo keeps'
 })
 

@@ -39,7 +39,7 @@ function stubKubo() {
       state.polls++
       return answer('space', { repoBytes: state.repoBytes, maxBytes: 10_000 })
     },
-    diskSpace: async () => null
+    disk: async () => null
   }
   return { state, kubo }
 }
