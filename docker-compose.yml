@@ -33,6 +33,8 @@ x-variables: &variables
   CLUSTER_GATEWAY_HTTPLISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9098
   # Collects garbage in the Kubos that kubo-settings.sh has found new. "true" does so in all, and "false" in none.
   CLUSTER_FLOTILLA_AUTOGC: marked
+  # Moves copies from full members to empty ones, if the cluster was created with this line.
+  CLUSTER_FLOTILLA_AUTOBALANCE: if-new
 
 services:
   kubo0:

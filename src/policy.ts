@@ -8,6 +8,7 @@ export interface Policy {
   readonly isRepinningDisabled: boolean
   readonly allocateBy: readonly string[]
   readonly spreadsOlderPins: boolean
+  readonly autoBalance: boolean | 'if-new'
   readonly isTokenRequired: boolean
   readonly admission: 'secret' | 'invitation'
   readonly demotesSilentVoters: boolean

@@ -396,6 +396,13 @@ export const rows = {
       'Collect garbage in the Kubo of this peer when three quarters of its space are in use. That deletes the blocks that are neither pinned nor in MFS: those stored through this peer after an hour, and those of other programs at once. With marked, only if Datastore.Spec.flotillaAutoGC is true in the configuration of that Kubo.',
       rare
     ),
+    autoBalance: row(
+      'auto_balance',
+      orWord(flag, 'if-new'),
+      false,
+      'Move copies from a member that pins fill far more than another, as "flotilla peers balance" does. With if-new, only in a cluster that was created with this value. The value of the leader counts.',
+      rare
+    ),
     scrubIntervalMs: row(
       'scrub_interval',
       duration({ leastMs: 1_000, mostMs: 400 * 86_400_000 }),

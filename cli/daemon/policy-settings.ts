@@ -17,6 +17,7 @@ export function policySettings(config: Config, variables: Variables): PolicySett
       isRepinningDisabled: key(rows.cluster.disableRepinning, cluster.disableRepinning),
       allocateBy: key(rows.allocator.balanced.allocateBy, allocator.balanced.allocateBy),
       spreadsOlderPins: key(rows.flotilla.spreadOlderPins, flotilla.spreadOlderPins),
+      autoBalance: key(rows.flotilla.autoBalance, flotilla.autoBalance),
       isTokenRequired: key(rows.flotilla.requireToken, flotilla.requireToken),
       admission: key(rows.flotilla.admission, flotilla.admission),
       demotesSilentVoters: key(rows.flotilla.demoteSilentVoters, flotilla.demoteSilentVoters),

@@ -13,7 +13,7 @@ import { changesFromVariables, parseConfig } from '../config/parse.ts'
 import { installedFolder, installedVariablesFile, variablesIn } from '../folder/installed-folder.ts'
 import { joinTargetOf, saveJoinTarget } from '../folder/invitation-file.ts'
 import { initFolder } from '../folder/peer-folder.ts'
-import { installedContent, kuboSteps, lacksOwnRepository, requireRunningKubo } from './kubo-service.ts'
+import { diskNotes, installedContent, kuboSteps, lacksOwnRepository, requireRunningKubo } from './kubo-service.ts'
 import { type Machine, type Step, userSteps } from './machine.ts'
 import { requireFlotilla } from './programs.ts'
 import { type UnitName, unitPlan, unitState } from './units.ts'
@@ -70,7 +70,7 @@ export async function planInstallation(machine: Machine, options: InstallOptions
     services: ownsKubo ? ['ipfs', 'flotilla'] : ['flotilla'],
     notes: [
       ...peer.notes,
-      ...(ownsKubo ? [] : ['Kubo stays as it is. "flotilla health" advises on its settings.']),
+      ...(ownsKubo ? await diskNotes(machine, options.content) : ['Kubo stays as it is. "flotilla health" advises on its settings.']),
       ...units.flatMap(({ notes }) => notes)
     ],
     steps: [
@@ -103,7 +103,7 @@ async function planNewPeer(folder: string, options: InstallOptions & { createsKu
     ...usual,
     // The service does not inherit the variables for etcd.
     consensus: { ...changesFromVariables(variables).consensus, ...usual.consensus },
-    flotilla: { admission: 'invitation', ...(isKuboNew && { autoGc: true }), ...usual.flotilla },
+    flotilla: { admission: 'invitation', autoBalance: 'if-new', ...(isKuboNew && { autoGc: true }), ...usual.flotilla },
     ...(kubo && { ipfsConnector: { ipfshttp: { ...usual.ipfsConnector?.ipfshttp, nodeMultiaddress: kubo } } })
   }
   const create: Step = {

@@ -9,6 +9,7 @@ import { pauseTable } from './auto-gc/pause-table.ts'
 import { buildBackup } from './backup/backup-feature.ts'
 import { backupTable } from './backup/backup-table.ts'
 import { targetTable } from './backup/target-table.ts'
+import { autoBalanceTable } from './balance/auto-balance-table.ts'
 import { buildBalance } from './balance/balance-feature.ts'
 import { balanceTable } from './balance/balance-table.ts'
 import { buildBlockIndex } from './block-index/block-index-feature.ts'
@@ -40,7 +41,8 @@ export const tables: readonly Table[] = [
   targetTable,
   removedNameTable,
   configTable,
-  pauseTable
+  pauseTable,
+  autoBalanceTable
 ]
 
 /** Builds each feature after those that it needs. */
@@ -52,7 +54,7 @@ export function buildFeatures(core: Core) {
   const feed = buildFeed(core)
   const balance = buildBalance(core, config)
   const trash = buildTrash(core)
-  const autoGc = buildAutoGc(core, trash)
+  const autoGc = buildAutoGc(core, { trash, isWanted: balance.wantsCollection })
   const blockIndex = buildBlockIndex(core)
   const takedown = buildTakedown(core, { blockIndex, trash })
   const denials = takedown.hook

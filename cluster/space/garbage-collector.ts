@@ -10,6 +10,7 @@ import type { LeaseKind } from '../../src/api/leases.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
+import { Listeners } from '../../src/runtime/listeners.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Cid, Collected, Pin, PinStatus } from '../../src/types.ts'
 import type { PinStatuses } from '../copies/status.ts'
@@ -25,7 +26,7 @@ export interface GarbageCollectorParts {
   readonly tracker: Pick<KuboTracker, 'keep' | 'recover' | 'prioritize' | 'hasPin' | 'kuboGoneMs' | 'counts' | 'operations'>
   readonly guard: Pick<GcGuard, 'requireNoLongFetch' | 'announce' | 'drainUploads' | 'holdLeases' | 'requireNoLease' | 'admit'>
   readonly spareBlock: Pick<SpareBlock, 'is' | 'removeIfDiskIsFull' | 'renew'>
-  readonly informer: Pick<Informer, 'refresh'>
+  readonly informer: Pick<Informer, 'refresh' | 'reportSection'>
   readonly clock: Pick<Clock, 'every' | 'sleep'>
   readonly pinset: Pick<Pinset, 'get' | 'onChange'>
   readonly statuses: Pick<PinStatuses, 'many'>
@@ -43,6 +44,7 @@ export interface GarbageCollectorParts {
 
 /** Keeps blocks that have no pin through one collection. The methods are called in this order, and end the collection if they throw. */
 export interface Retention {
+  readonly keptBlocks: number
   /** The search for pins without a complete copy begins. */
   onSearch(): void
   /** It has found one that is not whole here either. */
@@ -51,6 +53,16 @@ export interface Retention {
   prepare(options: Abortable): Promise<void>
   /** Kubo stores and unpins nothing any more. */
   finish(options: Abortable): Promise<void>
+}
+
+/** A collection that Kubo has run to its end. */
+export interface EndedCollection {
+  /** In the measure of the reported space. */
+  readonly freedBytes: number
+  /** The blocks that were kept although they have no pin. */
+  readonly keptBlocks: number
+  /** Kubo has reported errors, or unpins were pending. */
+  readonly hasLeftGarbage: boolean
 }
 
 interface GcOptions extends Abortable {
@@ -82,6 +94,7 @@ const unpinsPollMs = 100
 
 export class GarbageCollector {
   readonly #parts: GarbageCollectorParts
+  readonly #listeners = new Listeners<[EndedCollection]>()
 
   constructor(parts: GarbageCollectorParts) {
     this.#parts = parts
@@ -126,12 +139,24 @@ export class GarbageCollector {
     confirm?.()
     // Pins that wait for the lock are what tells the other peers that the collection takes long.
     using _releasing = clock.every(lockMs, () => held.dispose())
-    yield* this.#collectInKubo(limit)
+    const usedBytes = (): number => informer.reportSection.repoBytes ?? 0
+    const beforeBytes = usedBytes()
+    let hasLeftGarbage = pending > 0
+    for await (const item of this.#collectInKubo(limit)) {
+      hasLeftGarbage ||= item.error !== ''
+      yield item
+    }
     held.dispose()
     // A member that was full takes pins again at once.
     await informer.refresh(limit)
+    this.#listeners.notify({ freedBytes: Math.max(0, beforeBytes - usedBytes()), keptBlocks: retention?.keptBlocks ?? 0, hasLeftGarbage })
     if (pending > 0)
       yield { cid: null, error: `the collection began with ${counted(pending, 'unpin')} still pending: run it again to free the rest` }
+  }
+
+  /** The listener must neither throw nor wait. */
+  onEnded(listener: (collection: EndedCollection) => void): Disposable {
+    return this.#listeners.add(listener)
   }
 
   /** Pins the content here that pins wait for. @throws ClusterError as {@link collect} */

@@ -188,6 +188,7 @@ spec:
             - { name: CLUSTER_FLOTILLA_REQUIRETOKEN, value: "true" }
             # Collects garbage in the Kubos that configure.sh has found new. "true" does so in all, and "false" in none.
             - { name: CLUSTER_FLOTILLA_AUTOGC, value: marked }
+            - { name: CLUSTER_FLOTILLA_AUTOBALANCE, value: if-new }
             - { name: CLUSTER_METRICS_ENABLESTATS, value: "true" }
             - { name: CLUSTER_METRICS_PROMETHEUSENDPOINT, value: /ip4/0.0.0.0/tcp/8888 }
             - { name: CLUSTER_REPLICATIONFACTORMIN, value: "2" }

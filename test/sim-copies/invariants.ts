@@ -18,6 +18,7 @@ export type Invariant =
   | 'the last good copy is never removed'
   | 'no copy is removed below the minimum'
   | 'a move never takes a pin below its minimum'
+  | 'automatic balances even out the disks, and end'
   | 'a balance ends, and leaves no move half done'
   | 'garbage collection takes nothing that a pin waits for'
   | 'a removed peer takes no last copy along'
@@ -107,6 +108,8 @@ class Copy {
 export class Invariants {
   /** Set while only a balance and repairs change the holders of pins. */
   balancingSinceMs: number | null = null
+  /** A member that is down without a fault of `faults.ts`. A repair may take it off a pin. */
+  absent: PeerId | null = null
   /** Set once the new versions have made no progress for so long that their old ones may go. */
   areUpdatesAbandoned = false
   readonly #world: World
@@ -268,7 +271,7 @@ export class Invariants {
 
   /** The holders that remain have the minimum of copies, or as many as there were. The old holder may remove its copy much later. */
   #checkMove(before: Pin, after: Pin): void {
-    if (before.allocations.every(id => after.allocations.includes(id))) return
+    if (before.allocations.every(id => id === this.absent || after.allocations.includes(id))) return
     // A repair replaces a lost holder at once. Its absence is noticed a little earlier than the delay says.
     const { repinDelayMs } = this.#world.plan
     const recent = this.#faults.filter(({ endMs }) => endMs >= (this.balancingSinceMs ?? 0))

@@ -258,9 +258,13 @@ export class Member {
       PeerSettings,
       'store' | 'raft' | 'joining' | 'network'
     >
+    const isBalanced = plan.ending === 'automatic balances'
     return {
       ...unused,
-      policy: policySettings(parseConfig('{}', { file: 'service.json', variables: {} }).config, {}),
+      policy: policySettings(
+        parseConfig(`{"flotilla":{"auto_balance":${isBalanced}}}`, { file: 'service.json', variables: {} }).config,
+        {}
+      ),
       wayToPins: null,
       exposure: { withoutPassword: 'none', isGatewayUnrestricted: false },
       isTokenRequired: false,
@@ -268,7 +272,7 @@ export class Member {
       demotesSilentVoters: true,
       scrubIntervalMs: 86_400_000,
       massRemovalThreshold: 0,
-      autoGc: plan.ending === 'small disks' || plan.ending === 'collections',
+      autoGc: isBalanced || plan.ending === 'small disks' || plan.ending === 'collections',
       name: this.name,
       version: '1.0.0',
       dataFolder: name,

@@ -40,6 +40,7 @@ export const profiles: Readonly<Record<string, readonly Fault[]>> = {
   regions: faults,
   replacements: faults,
   space: [],
+  balances: [],
   collections: []
 }
 
@@ -89,6 +90,7 @@ export interface Plan {
     | 'regions'
     | 'replacements'
     | 'small disks'
+    | 'automatic balances'
     | 'collections'
   /** The region of each peer. Without it they have no tags. */
   readonly regions?: readonly string[]
@@ -150,8 +152,8 @@ export function withReplacements(plan: Plan): Plan {
 }
 
 /** The plan with small disks and automatic collections. Its ending causes the outages itself. */
-export function withSmallDisks(plan: Plan): Plan {
-  return { ...plan, steps: 0, peers: 4, isKuboShared: false, repinDelayMs: 30_000, ending: 'small disks' }
+export function withSmallDisks(plan: Plan, ending: 'small disks' | 'automatic balances'): Plan {
+  return { ...plan, steps: 0, peers: 4, isKuboShared: false, repinDelayMs: 30_000, ending }
 }
 
 /** The plan in which members collect all the time. Its ending makes all calls and restarts itself. */

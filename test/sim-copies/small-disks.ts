@@ -152,7 +152,7 @@ class SmallDisks {
 }
 
 /** The part of its limit that a member uses. */
-function shareOf({ kubo }: Member): number {
+export function shareOf({ kubo }: Member): number {
   return (1_000 * kubo.blocks.size) / kubo.storageMaxBytes
 }
 
@@ -166,7 +166,7 @@ async function causeOutages(world: World, random: Random, isOver: () => boolean)
   }
 }
 
-async function outage(world: World, member: Member, meanwhile: () => Promise<void>): Promise<void> {
+export async function outage(world: World, member: Member, meanwhile: () => Promise<void>): Promise<void> {
   world.note(`outage of ${member.id}`)
   member.kill()
   member.kubo.kill()

@@ -14,6 +14,7 @@ import { SimulatedServer } from '../support/kubo-model/simulated-server.ts'
 import { swarmOf } from '../support/kubo-model/swarm.ts'
 import { MemoryNetwork } from '../support/memory-rpc.ts'
 import { Archive, archivePlan, isArchive } from './archive.ts'
+import { runAutoBalances } from './auto-balances.ts'
 import { runBalance } from './balances.ts'
 import { runBrokenMember } from './broken-member.ts'
 import { Clients } from './clients.ts'
@@ -76,7 +77,8 @@ export async function simulate(seed: number, { profile = 'all', ticks, trace }: 
   if (isArchive(profile)) return { seed, ...(await new World(archivePlan, random, trace, new Archive(profile, random.fork())).run()) }
   const drawn = planOf(random, profile)
   if (profile === 'replacements') return { seed, ...(await new World(withReplacements(drawn), random, trace).run()) }
-  if (profile === 'space') return { seed, ...(await new World(withSmallDisks(drawn), random, trace).run()) }
+  if (profile === 'space') return { seed, ...(await new World(withSmallDisks(drawn, 'small disks'), random, trace).run()) }
+  if (profile === 'balances') return { seed, ...(await new World(withSmallDisks(drawn, 'automatic balances'), random, trace).run()) }
   if (profile === 'collections') return { seed, ...(await new World(withCollections(drawn, random, seed), random, trace).run()) }
   const plan = seed % 4 === 0 ? withHolds(drawn, new Random(seed)) : drawn
   const ended = profile === 'regions' ? withRegions(drawn, random) : withEnding(plan, seed)
@@ -291,13 +293,14 @@ export class World {
     await faults.repair()
     await clients.finish()
     await this.#converge(clients, faults)
-    if (plan.ending !== 'small disks') await runScript(this, steps.fork())
+    if (plan.ending !== 'small disks' && plan.ending !== 'automatic balances') await runScript(this, steps.fork())
     await this.#converge(clients, faults)
     const run = { clients, faults, converge: () => this.#converge(clients, faults) }
     if (plan.ending === 'prefetches') await runPrefetches(this, steps.fork(), run)
     if (plan.ending === 'regions') await runRegions(this, steps.fork(), run)
     if (plan.ending === 'replacements') await runReplacements(this, steps.fork(), run)
     if (plan.ending === 'small disks') await runSmallDisks(this, steps.fork(), run)
+    if (plan.ending === 'automatic balances') await runAutoBalances(this, steps.fork(), run)
     if (plan.ending === 'balance') await runBalance(this, steps.fork(), run)
     if (plan.ending === 'sick members') await runSickMembers(this, steps.fork(), run)
     if (plan.ending === 'corruption') await runCorruption(this, steps.fork(), run)

@@ -9,6 +9,7 @@ import { serveLocalCopies } from '../../cluster/copies/local-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
 import { BalanceCalls } from '../../cluster/features/balance/balance-calls.ts'
+import { BalancePlanner } from '../../cluster/features/balance/balance-planner.ts'
 import { BalanceRecord } from '../../cluster/features/balance/balance-record.ts'
 import { Balancer } from '../../cluster/features/balance/balancer.ts'
 import { tables } from '../../cluster/features/features.ts'
@@ -410,10 +411,20 @@ export class PlacementWorld implements Disposable {
     }
     const surveying = { ...balancing, sizes: repositories, reportOf: () => undefined, requireState: () => {} }
     const balancer = new Balancer(
-      { ...surveying, pins, replacer, repinner, measure, grace: { applies: () => false }, isLeader, log },
+      {
+        ...surveying,
+        automatic: { hindrance: undefined },
+        pins,
+        replacer,
+        repinner,
+        measure,
+        grace: { applies: () => false },
+        isLeader,
+        log
+      },
       this.#settings
     )
-    const balance = new BalanceCalls(surveying, { isFilling: delayMs !== null })
+    const balance = new BalanceCalls({ ...surveying, planner: new BalancePlanner(surveying, { isFilling: delayMs !== null }) })
     const stop = new AbortController()
     const life: Life = Object.assign(ending, {
       stop,

@@ -19,7 +19,6 @@ import {
   printJson,
   printLine,
   printLines,
-  shellWord,
   sizeOrDash,
   tableOf
 } from '../../output.ts'
@@ -149,7 +148,7 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
     stay(unmoved.byHand, 'placed by hand'),
     stay(unmoved.older, `made before ${formatUtc(movesSince ?? 0)}, and perhaps placed by hand. --include-older moves these too`),
     stay(unmoved.other, 'short of copies, sharded, or with a holder that is down or drained'),
-    unmoved.everywhere === 0 && largePeerLine(peers),
+    copies > 0 && unmoved.everywhere === 0 && largePeerLine(peers),
     copies > 0 && 'Content that was unpinned counts as in use: if there is much of it, run "flotilla ipfs gc" first.',
     copies === 0 && garbageLine(peers)
   ]
@@ -158,7 +157,7 @@ function planLines({ isEven, peers, leftOut, unmoved, copies, bytes, bytesMax, i
 
 /**
  * A balance aims at one share for all disks, but a peer takes at most one copy of a pin. So a disk that is much larger than the others may
- * stay below that share. The others then all stay above it, and none of them takes copies from a fuller one.
+ * stay below that share. The others then all stay above it, and only the next balance, which leaves that disk out, moves copies between them.
  */
 function largePeerLine(peers: readonly BalancedPeer[]): string | false {
   const shareOf = ({ afterBytes, capacityBytes }: BalancedPeer): number => afterBytes / capacityBytes
@@ -166,9 +165,7 @@ function largePeerLine(peers: readonly BalancedPeer[]): string | false {
   const shares = others.map(shareOf)
   if (emptiest === undefined || Math.max(...shares) - Math.min(...shares) <= evenShare) return false
   if (others.some(({ afterBytes }) => emptiest.afterBytes < mostBytesShare * afterBytes)) return false
-  const name = emptiest.peerName || emptiest.peer
-  const [cordon, uncordon] = ['cordon', 'uncordon'].map(verb => `"flotilla peers ${verb} ${shellWord(name)}"`)
-  return `${name} has room, but takes only one copy of each pin. To even out the others, run ${cordon}, balance again, and run ${uncordon}.`
+  return `${emptiest.peerName || emptiest.peer} has room, but takes only one copy of each pin. A second balance evens out the others.`
 }
 
 function printStatus(status: BalanceStatus, moves: Transfer | undefined): void {

@@ -27,6 +27,8 @@ export interface AutoCollectorParts {
   readonly kubo: Pick<Kubo, 'unpins'>
   readonly tracker: Pick<Tracker, 'counts'>
   readonly isOn: () => boolean
+  /** See `GcSituation.isWanted`. */
+  readonly isWanted: () => boolean
   /** Those of the other members, and of a collection here that was asked for. */
   readonly claims: () => readonly GcClaim[]
   readonly answeringMembers: () => number
@@ -88,12 +90,12 @@ export class AutoCollector {
   }
 
   async #work(signal: AbortSignal): Promise<number | undefined> {
-    const { pauses, informer, kubo, tracker, isOn, clock } = this.#parts
+    const { pauses, informer, kubo, tracker, isOn, isWanted, clock } = this.#parts
     if (!isOn()) return undefined
     await Promise.all([informer.refresh({ signal }), pauses.refresh()])
     const space = informer.reportSection
     const [copies, unpins] = [tracker.counts().pinned, kubo.unpins - this.#unpinsBefore]
-    const isDue = isCollectionDue({ nowMs: clock.monotonicMs(), space, last: this.#last, copies, unpins })
+    const isDue = isCollectionDue({ nowMs: clock.monotonicMs(), space, last: this.#last, copies, unpins, isWanted: isWanted() })
     const mayBegin = !pauses.isPaused({ isDue }) && pauses.isInformed && this.#suspensions === 0
     if (isDue && mayBegin && this.#hasTurn(Number.POSITIVE_INFINITY)) await this.#claim(signal)
     const roomBytes = roomUntil('moves stop', space) ?? 0

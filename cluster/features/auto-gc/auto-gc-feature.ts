@@ -18,7 +18,11 @@ import { KeptLists } from './kept-lists.ts'
 import { pauseCalls, pauseRow, pauseTable } from './pause-table.ts'
 import { PauseWatch } from './pause-watch.ts'
 
-export function buildAutoGc(core: Core, trash: TrashFeature): Feature<AutoGcApi> & Pick<Hooks, 'suspendAutoGc'> {
+/** `isWanted` is as in `GcSituation.isWanted` */
+export function buildAutoGc(
+  core: Core,
+  { trash, isWanted }: { readonly trash: TrashFeature; readonly isWanted: () => boolean }
+): Feature<AutoGcApi> & Pick<Hooks, 'suspendAutoGc'> {
   const { self, clock, log, settings, store, pinset, rows, emit } = core
   const { kubo, informer, tracker } = core.ipfs
   const { time, roster } = core.peers
@@ -39,6 +43,7 @@ export function buildAutoGc(core: Core, trash: TrashFeature): Feature<AutoGcApi>
     kubo,
     tracker,
     isOn: () => setting.isOn,
+    isWanted,
     claims: () => claimsOf(core),
     answeringMembers: () => roster.peers.filter(({ isAlive }) => isAlive).length,
     sendReport: () => core.health.reporter.sendNow(),

@@ -27,6 +27,8 @@ export interface GcSituation {
   readonly copies: number
   /** The copies that its Kubo has unpinned since the last attempt began. */
   readonly unpins: number
+  /** A balance has moved copies away to free their space, so the member collects although it may have room. */
+  readonly isWanted?: boolean
 }
 
 /** A member that collects, or is about to. Of two claims, the earlier one wins. */
@@ -57,12 +59,13 @@ const backoffs = {
 } as const
 const drain = { minMs: 5_000, maxMs: 600_000 } as const
 
-export function isCollectionDue({ nowMs, space, last, copies, unpins }: GcSituation): boolean {
-  if (!hasReached('short', space)) return false
-  if (last === undefined || hasFilledUp(last.space, space)) return true
+export function isCollectionDue({ nowMs, space, last, copies, unpins, isWanted = false }: GcSituation): boolean {
+  const isShort = hasReached('short', space)
+  if (!isShort && !isWanted) return false
+  if (last === undefined || (isShort && hasFilledUp(last.space, space))) return true
   const restedMs = nowMs - last.endMs
   if (restedMs < restFactor * last.tookMs) return false
-  const hasNewGarbage = unpins > 0 && (unpins >= unpinShareMin * copies || hasReached('nearly full', space))
+  const hasNewGarbage = isWanted || (unpins > 0 && (unpins >= unpinShareMin * copies || hasReached('nearly full', space)))
   return restedMs >= last.backoffMs || (hasNewGarbage && last.failures === 0)
 }
 

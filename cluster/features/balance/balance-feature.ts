@@ -1,4 +1,4 @@
-/** Balance: moves copies from full Kubos to emptier ones when an operator asks for it. */
+/** Balance: moves copies from full Kubos to emptier ones when an operator asks for it, or by itself. */
 
 import { z } from 'zod'
 import type { BalanceApi } from '../../../src/api/balance.ts'
@@ -10,7 +10,9 @@ import { reportSection } from '../../reports/report-section.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import type { BalanceHook } from '../../wiring/hooks.ts'
+import { buildAutoBalance } from './auto-balance.ts'
 import { BalanceCalls } from './balance-calls.ts'
+import { BalancePlanner } from './balance-planner.ts'
 import { BalanceRecord } from './balance-record.ts'
 import { Balancer } from './balancer.ts'
 import { Marks } from './marks.ts'
@@ -18,6 +20,8 @@ import { Marks } from './marks.ts'
 export interface BalanceFeature extends Feature<BalanceApi> {
   readonly hook: BalanceHook
   readonly marks: Pick<Marks, 'since' | 'adopt'>
+  /** Whether this member should collect the garbage that a balance has left, although it may have room. */
+  readonly wantsCollection: () => boolean
 }
 
 /** Since when the member knows that all members mark pins that are placed by hand (`marks.ts`), in Unix milliseconds. */
@@ -38,21 +42,26 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
     const report = monitor.of(peer)?.report
     return { kuboDiskBytes: report?.kuboDiskBytes, marksSince: marksSection.of(report) }
   }
-  const balancer = new Balancer(
-    { ...shared, record, sizes, reportOf, repinner: repair.repinner, replacer, measure, grace },
-    settings.restoring
-  )
-  const calls = new BalanceCalls(
-    { ...shared, record, sizes, reportOf, requireState },
+  const planner = new BalancePlanner(
+    { ...shared, record, sizes, reportOf },
     {
       get isFilling() {
         return settings.restoring.delayMs !== null
       }
     }
   )
+  const createdAt = () =>
+    candidates().every(({ id }) => reportOf(id).marksSince !== undefined) ? marks.since && planner.marksSince : undefined
+  const automatic = buildAutoBalance(core, { record, planner, policy, createdAt, nameOf: shared.nameOf })
+  const balancer = new Balancer(
+    { ...shared, record, automatic: automatic.balancer, sizes, reportOf, repinner: repair.repinner, replacer, measure, grace },
+    settings.restoring
+  )
+  const calls = new BalanceCalls({ ...shared, record, planner, requireState })
   const spreadsOlderPins = (): boolean => policy().spreadsOlderPins ?? settings.policy.keys.spreadsOlderPins.own
   return {
     marks,
+    wantsCollection: () => automatic.moved.wantsCollection,
     api: {
       planBalance: options => calls.plan(options),
       startBalance: options => calls.start(options),
@@ -65,16 +74,18 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
     hook: {
       bytesLeft: () => record.bytesLeft,
       isMoving: cid => record.row?.moves.some(move => move.cid === cid) ?? false,
-      marksSince: () => (spreadsOlderPins() ? 0 : calls.marksSince),
+      marksSince: () => (spreadsOlderPins() ? 0 : planner.marksSince),
       watchCollection: (results, peers, options) => calls.noting(results, peers, options)
     },
     health: {
-      sections: [marksSection.from(() => marks.since)],
+      sections: [marksSection.from(() => marks.since), ...automatic.sections],
+      notes: automatic.notes,
       overviewFields() {
         const running = record.row?.endedAt === null ? record.status : null
         return running ? { balance: running } : {}
       }
     },
-    workers: [marks.worker, balancer.worker]
+    start: subscriptions => void subscriptions.use(automatic.subscribe()),
+    workers: [marks.worker, balancer.worker, ...automatic.workers]
   }
 }

@@ -3,7 +3,8 @@
  * below it only take, so no copy moves twice and a balance ends.
  *
  * Kubo frees nothing before a garbage collection, so a disk that gives is judged by its use at the start and by what has moved since. A
- * pin counts with its whole size. If pins share blocks, less moves than was counted, never more.
+ * pin counts with its whole size. If pins share blocks, less moves than was counted, never more. On a disk that small files fill sooner than
+ * their bytes say, a pin counts as that much larger.
  */
 
 import { evenShare, type UnmovedPins } from '../../../src/api/balance.ts'
@@ -24,7 +25,7 @@ export interface BalanceRules {
 }
 
 /** A copy may take a disk this far past the level, so that two disks which both pass it are still even. */
-const overshootShare = evenShare / 2
+export const overshootShare = evenShare / 2
 /** Nothing moves between two disks that are closer than this. */
 const closeShare = 0.01
 
@@ -91,11 +92,12 @@ export class Leveller {
   }
 
   /** The best move of one copy of a pin: from the fullest disk to the emptiest. With 0 bytes, whether it is worth measuring. */
-  moveOf(pin: Pin, bytes: number): Move | null {
+  moveOf(pin: Pin, contentBytes: number): Move | null {
     if (this.whyStays(pin) !== null) return null
     const takers = this.#takers.toSorted((one, other) => shareOf(one) - shareOf(other))
     for (const giver of this.#givers.toSorted((one, other) => shareOf(other) - shareOf(one))) {
       const from = pin.allocations.find(id => this.#isOn(giver, id))
+      const bytes = Math.round(contentBytes * (this.#byId.get(giver.disk.peer)?.overhead ?? 1))
       const taker = from && takers.find(one => this.#fits(giver, one, bytes) && this.#mayReplace(pin, { from, to: one.disk.peer }))
       if (from && taker) return { cid: pin.cid, from, to: taker.disk.peer, bytes, holders: pin.allocations.length }
     }
@@ -179,40 +181,8 @@ export function sharesKubo(one: Candidate | undefined, other: Candidate | undefi
   return one !== undefined && other !== undefined && kuboOf(one) === kuboOf(other)
 }
 
-/**
- * What a balance would do, by a sample of the pins that may move.
- *
- * @param weight the number of pins that each one of the sample stands for
- */
-export function forecast(
-  disks: readonly Disk[],
-  { sample, weight }: { readonly sample: readonly (readonly [Pin, bytes: number])[]; readonly weight: number },
-  rules: BalanceRules
-): readonly Disk[] {
-  const leveller = new Leveller(disks, rules)
-  if (leveller.isEven) return disks
-  // Each pin is repeated, because as one pin of `weight` times its size it might fit nowhere.
-  const repeats = Math.min(weight, repeatsMax)
-  const scale = weight / repeats
-  const pins = Array.from({ length: repeats }, () => sample.map(([pin, bytes]) => ({ pin, bytes: bytes * scale }))).flat()
-  const moves: Move[] = []
-  for (let before = -1; moves.length > before; ) {
-    before = moves.length
-    for (const one of pins) {
-      const move = one.bytes > 0 ? leveller.moveOf(one.pin, one.bytes) : null
-      if (move === null) continue
-      leveller.choose(move)
-      moves.push(move)
-      one.pin = { ...one.pin, allocations: one.pin.allocations.map(id => (id === move.from ? move.to : id)) }
-    }
-  }
-  return withMoves(disks, moves, rules.candidates).map(disk => ({ ...disk, movedCopies: disk.movedCopies * scale }))
-}
-
-/** A forecast does not yield, and so must stay short. */
-const repeatsMax = 8
-
-function levelOf(disks: readonly Disk[]): number {
+/** The share in use that all disks aim at. */
+export function levelOf(disks: readonly Disk[]): number {
   return disks.reduce((sum, { usedBytes }) => sum + usedBytes, 0) / disks.reduce((sum, { capacityBytes }) => sum + capacityBytes, 0)
 }
 

@@ -19,15 +19,17 @@ import type { HolderGrace } from '../../repair/holder-grace.ts'
 import type { RepairLoop, RepairLoopParts, RepairLoopSettings } from '../../repair/repair-loop.ts'
 import { unavailabilityOf } from '../../reports/availability.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { type BalanceCallsParts, type MeasuredMember, measuredMembers } from './balance-calls.ts'
+import type { AutoBalancer, Hindrance } from './auto-balancer.ts'
 import { isSettled, Leveller, withMoves } from './balance-plan.ts'
+import { type BalancePlannerParts, type MeasuredMember, measuredMembers } from './balance-planner.ts'
 import { type BalanceRecord, movedTotalsOf } from './balance-record.ts'
 import { type AgreedBalance, type Move, movesMax } from './balance-table.ts'
 
 export interface BalancerParts
   extends Pick<RepairLoopParts, 'replacer' | 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
-    Pick<BalanceCallsParts, 'sizes' | 'reportOf'> {
+    Pick<BalancePlannerParts, 'sizes' | 'reportOf'> {
   readonly record: BalanceRecord
+  readonly automatic: Pick<AutoBalancer, 'hindrance'>
   readonly pinset: Pick<Pinset, 'get' | 'list'>
   readonly pins: Pick<Pins, 'setHolders'>
   readonly repinner: Pick<RepairLoop, 'moves' | 'isRepairing'>
@@ -70,6 +72,8 @@ const arrivedShareMin = 0.9
 /** The longest wait for the old holders to remove the last copies. */
 const removalMs = 30_000
 const waitMs = 5_000
+/** Large pins fill the links, so an automatic balance leaves those to clients by moving only a few at once. */
+const largeMoves = { bytes: 16 << 20, automaticMax: 2 } as const
 
 export class Balancer {
   readonly #parts: BalancerParts
@@ -154,8 +158,8 @@ export class Balancer {
   }
 
   /** Why no move may begin. The reason is empty if one may. */
-  #hindrance({ disks, failedInRow }: AgreedBalance): { readonly reason: string; readonly ends: boolean } {
-    const { candidates, nameOf, repinner } = this.#parts
+  #hindrance({ disks, failedInRow }: AgreedBalance): Hindrance {
+    const { candidates, nameOf, repinner, automatic } = this.#parts
     const members = new Map(candidates().map(candidate => [candidate.id, candidate]))
     if (failedInRow >= failedInRowMax) return { reason: unfetched(failedInRow), ends: true }
     let reason = repinner.isRepairing ? 'a repair or a drain comes first' : ''
@@ -169,7 +173,8 @@ export class Balancer {
       else if (unavailable?.isSick) reason = `${nameOf(peer)} ${unavailable.text}`
       else if (member.isCordoned) reason = `${nameOf(peer)} is cordoned or in maintenance`
     }
-    return { reason, ends: false }
+    const ofAutomatic = automatic.hindrance
+    return ofAutomatic && (ofAutomatic.ends || reason === '') ? ofAutomatic : { reason, ends: false }
   }
 
   #leveller({ disks, movesSince }: AgreedBalance, candidates = this.#parts.candidates()): Leveller {
@@ -300,14 +305,16 @@ export class Balancer {
   }
 
   /** Adds the new holder, unless an earlier leader has. @returns the pin with both holders, or else what has become of the move */
-  async #begin(move: Move, row: AgreedBalance, { signal, cancelled }: Step): Promise<Pin | Outcome> {
+  async #begin(move: Move, row: AgreedBalance, step: Step): Promise<Pin | Outcome> {
     const { pinset, pins, repinner } = this.#parts
+    const { signal, cancelled } = step
     const isHeldBack = () => cancelled.aborted || this.#hindrance(row).reason !== ''
     if (!(await pinset.get(move.cid))?.allocations.includes(move.to)) {
       // Moves that have ended are counted during a pause for the limit of the rate.
       using limit = new AbortScope([cancelled], { ms: watchMs })
       const mayBegin =
         !isHeldBack() &&
+        this.#hasSlotFor(move, row, step) &&
         (await repinner.moves.awaitCapacity({ signal: limit.signal }).then(
           () => true,
           () => false
@@ -319,6 +326,13 @@ export class Balancer {
     }
     const pin = await pinset.get(move.cid)
     return pin && hasBoth(pin, move) ? pin : isMoved(pin, move) ? 'moved' : isHeldBack() ? 'open' : 'dropped'
+  }
+
+  #hasSlotFor(move: Move, { moves }: AgreedBalance, { running }: Step): boolean {
+    if (!this.#parts.record.isAutomatic || move.bytes < largeMoves.bytes) return true
+    return (
+      moves.filter(({ cid, bytes }) => bytes >= largeMoves.bytes && running.get(cid)?.hasEnded === false).length < largeMoves.automaticMax
+    )
   }
 
   #track({ to }: Move, pin: Pin, { cancelled }: Step): Promise<unknown> {

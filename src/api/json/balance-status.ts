@@ -1,8 +1,8 @@
 /** The status of a balance as JSON. It is a part of the overview, so it is not with the calls in `../balance.ts`. */
 import { type BalancedPeer, type BalanceStatus, balanceStates } from '../../types.ts'
 import { component } from '../descriptions.ts'
-import { field, object } from './fields.ts'
-import { choice, count, list, nullable, peerId, text, time } from './values.ts'
+import { field, object, optional } from './fields.ts'
+import { choice, count, flag, list, nullable, peerId, text, time } from './values.ts'
 
 export const peerFields = { peer: field('peer', peerId), peerName: field('peername', text) }
 
@@ -32,11 +32,13 @@ export const balanceStatusJson = object<BalanceStatus>({
   endedAt: field('ended', nullable(time)),
   ...amountFields,
   failed: field('failed', count),
-  peers: field('peers', list(balancedPeerJson))
+  peers: field('peers', list(balancedPeerJson)),
+  isAutomatic: optional('automatic', flag)
 })
 component(balanceStatusJson, 'Balance', 'A balance, and what it has moved.', {
   text: 'a readable summary',
   ended: '`null` while it runs',
   bytes_max: 'the surplus of the full peers at the start',
-  failed: 'moves that were taken back, because the new copy could not be fetched'
+  failed: 'moves that were taken back, because the new copy could not be fetched',
+  automatic: 'set if `flotilla.auto_balance` has started it'
 })

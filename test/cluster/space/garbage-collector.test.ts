@@ -69,7 +69,7 @@ function world({
     },
     suspendAutomatic: async () => new DisposableStack(),
     spareBlock: { is: () => false, removeIfDiskIsFull: async () => {}, renew() {} },
-    informer: { refresh: async () => {} },
+    informer: { refresh: async () => {}, reportSection: { freeBytes: null } },
     clock: {
       every: () => new DisposableStack(),
       async sleep(ms) {

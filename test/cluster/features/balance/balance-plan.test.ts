@@ -1,14 +1,8 @@
 /** The decisions of a balance, on random clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  type BalanceRules,
-  forecast,
-  garbageOn,
-  Leveller,
-  surplusOf,
-  withMoves
-} from '../../../../cluster/features/balance/balance-plan.ts'
+import { forecast, withoutStuckDisks } from '../../../../cluster/features/balance/balance-forecast.ts'
+import { type BalanceRules, garbageOn, Leveller, surplusOf, withMoves } from '../../../../cluster/features/balance/balance-plan.ts'
 import type { Disk, Move } from '../../../../cluster/features/balance/balance-table.ts'
 import type { Candidate } from '../../../../cluster/placement/allocator.ts'
 import type { PeerId, Pin } from '../../../../src/types.ts'
@@ -72,7 +66,7 @@ test('disks of different sizes end within 5 points, by little more than the surp
   for (let seed = 1; seed <= 60; seed++) {
     const cluster = clusterOf(seed, false)
     const sample = cluster.pins.map(({ pin, bytes }) => [pin, bytes] as const)
-    const planned = forecast(cluster.disks, { sample, weight: 1 }, rulesOf(cluster.candidates))
+    const planned = forecast(cluster.disks, { pins: sample, weight: 1 }, rulesOf(cluster.candidates))
     const { moves, after } = balanced(cluster)
     assert.ok(Math.max(...sharesOf(after)) - Math.min(...sharesOf(after)) <= 0.05, `seed ${seed}: ${sharesOf(after)}`)
     assert.ok(moves.reduce((sum, { bytes }) => sum + bytes, 0) <= 1.1 * surplusOf(cluster.disks), `seed ${seed}`)
@@ -128,4 +122,26 @@ test('what has moved away counts as garbage as far as the repository still has i
   const disk = { ...diskOf(0, 90), movedBytes: -20 }
   const garbage = [95, 90, 80, 70, 60].map(repoBytes => garbageOn(disk, repoBytes))
   assert.deepEqual([...garbage, garbageOn({ ...disk, isCollected: true }, 90)], [20, 20, 10, 0, 0, 0])
+})
+
+test('a pin counts as larger on a disk that small files fill', () => {
+  const disks = [diskOf(0, 80_000), diskOf(1, 0)]
+  const [giver, taker] = disks.map(memberOf) as [Candidate, Candidate]
+  assert.equal(new Leveller(disks, rulesOf([{ ...giver, overhead: 30 }, taker])).moveOf(pinOn([0]), 100)?.bytes, 3_000)
+})
+
+test('a large disk that has every pin, and a full one that is alone in its region, are left out, so that the others get even', () => {
+  const kept = (disks: readonly Disk[], regions: string, holders: readonly (readonly number[])[]) => {
+    const candidates = disks.map((disk, at) => ({ ...memberOf(disk), location: [regions[at] ?? ''] }))
+    const pins = holders.map((some, number) => [pinOn(some, `${number}`), 1_000] as const)
+    return withoutStuckDisks(disks, { pins, weight: 10 }, rulesOf(candidates)).map(({ peer }) => peer)
+  }
+  const times = (count: number, holders: readonly number[]) => Array.from({ length: count }, () => holders)
+
+  const besideLarge = [diskOf(0, 80_000), diskOf(1, 20_000), diskOf(2, 100_000, 1_000_000)]
+  assert.deepEqual(kept(besideLarge, 'aaa', [...times(8, [0, 2]), ...times(2, [1, 2])]), [0, 1].map(idOf))
+  const inRegions = [diskOf(0, 60_000, 62_000), diskOf(1, 50_000), diskOf(2, 10_000)]
+  assert.deepEqual(kept(inRegions, 'abb', [...times(5, [0, 1]), [0, 2]]), [1, 2].map(idOf))
+  const ordinary = [diskOf(0, 80_000), diskOf(1, 80_000), diskOf(2, 0)]
+  assert.deepEqual(kept(ordinary, 'aaa', times(8, [0, 1])), [0, 1, 2].map(idOf))
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { measuredMembers } from '../../../../cluster/features/balance/balance-calls.ts'
 import { Leveller } from '../../../../cluster/features/balance/balance-plan.ts'
+import { measuredMembers } from '../../../../cluster/features/balance/balance-planner.ts'
 import { gb, memberId, sizedMember } from '../../../support/sized-members.ts'
 
 test('a member takes copies right after its limit was lowered, although its report still has the reserve of the old one', async () => {

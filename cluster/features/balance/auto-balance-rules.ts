@@ -1,0 +1,58 @@
+/** When disks differ enough for an automatic balance, and which of them may give. This is pure. */
+import type { PeerId } from '../../../src/types.ts'
+import { type Candidate, isInService } from '../../placement/allocator.ts'
+import { kuboKeyOf } from '../../placement/move-estimates.ts'
+import type { PinGroups } from '../../state/indexes/pin-groups.ts'
+import { levelOf } from './balance-plan.ts'
+import type { Disk } from './balance-table.ts'
+
+/** A balance ends within 5 points, so these gaps do not come back by themselves. From `crowded` on, the smaller one counts. */
+const gaps = { roomy: 0.2, crowded: 0.1 } as const
+export const crowdedShare = 0.6
+
+export function isFarAbove(share: number, emptiestShare: number): boolean {
+  return share - emptiestShare > (share >= crowdedShare ? gaps.crowded : gaps.roomy)
+}
+
+export function areFarApart(disks: readonly Disk[]): boolean {
+  const shares = disks.map(({ usedBytes, capacityBytes }) => usedBytes / capacityBytes)
+  return disks.length > 1 && isFarAbove(Math.max(...shares), Math.min(...shares))
+}
+
+/** The used share that a member reports, with garbage. `undefined` if it takes no part in a balance. */
+export function reportedShareOf(member: Candidate): number | undefined {
+  const { usedBytes, totalBytes, freeBytes } = member
+  return isInService(member) && freeBytes !== null && usedBytes !== undefined && totalBytes ? usedBytes / totalBytes : undefined
+}
+
+/** The emptiest member, if `member` reports far more than that, and has pins that are not on every peer. This reads no pin. */
+export function muchEmptierThan(member: Candidate, members: readonly Candidate[], groups: Pick<PinGroups, 'count'>): Candidate | undefined {
+  const shareOf = (one: Candidate): number => reportedShareOf(one) ?? Number.POSITIVE_INFINITY
+  const [emptiest] = members.filter(one => kuboKeyOf(one) !== kuboKeyOf(member)).sort((one, other) => shareOf(one) - shareOf(other))
+  if (emptiest === undefined || !isFarAbove(reportedShareOf(member) ?? 0, shareOf(emptiest))) return undefined
+  return groups.count(({ allocations }) => allocations.includes(member.id) && allocations.length < members.length) > 0
+    ? emptiest
+    : undefined
+}
+
+/** The disks, with all that a member has not shown to be in use counted as garbage. Those without such a figure stay as they are. */
+export function withPinnedBytes(disks: readonly Disk[], pinnedBytes: ReadonlyMap<PeerId, number>): readonly Disk[] {
+  return disks.map(disk => {
+    const usedBytes = Math.min(disk.usedBytes, Math.round(pinnedBytes.get(disk.peer) ?? disk.usedBytes))
+    return { ...disk, usedBytes, garbageBytes: disk.garbageBytes + disk.usedBytes - usedBytes }
+  })
+}
+
+/**
+ * Leaves out the disks that would give although their members have not shown that pins fill them, and those that would take although only
+ * a lower bound of their use is known.
+ */
+export function withProvenGivers(disks: readonly Disk[], proven: ReadonlySet<PeerId>): readonly Disk[] {
+  const level = levelOf(disks)
+  const gives = ({ usedBytes, capacityBytes }: Disk): boolean => usedBytes / capacityBytes > level
+  // Leaving these out lowers the level, so they come first.
+  const unproven = disks.filter(disk => gives(disk) && !proven.has(disk.peer))
+  const leftOut = unproven.length > 0 ? unproven : disks.filter(disk => !gives(disk) && proven.has(disk.peer) && disk.garbageBytes > 0)
+  const kept = disks.filter(disk => !leftOut.includes(disk))
+  return leftOut.length === 0 ? disks : withProvenGivers(kept, proven)
+}
