@@ -242,8 +242,8 @@ export class S3Target implements Target {
 }
 
 function isFull({ status, code, body }: Pick<Answer, 'status' | 'code' | 'body'>): boolean {
-  // Garage tells a full quota from missing rights only by its message.
-  if (code === 'AccessDenied') return /quota is reached/.test(textOf(body.toString(), 'Message') ?? '')
+  // Garage and Backblaze B2 tell a full bucket from missing rights only by their messages.
+  if (code === 'AccessDenied') return /quota is reached|storage cap exceeded/.test(textOf(body.toString(), 'Message') ?? '')
   return status === 507 || /Quota|StorageFull|InsufficientCapacity/i.test(code)
 }
 

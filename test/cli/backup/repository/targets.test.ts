@@ -75,6 +75,7 @@ const text =
   response =>
     response.end(body)
 const garageQuota = '<Error><Code>AccessDenied</Code><Message>Forbidden: Bucket size quota is reached</Message></Error>'
+const b2Cap = '<Error><Code>AccessDenied</Code><Message>Cannot upload files, storage cap exceeded.</Message></Error>'
 
 function listing(keys: readonly string[], storageClass = 'STANDARD'): Reply {
   const rest = `<Size>1</Size><LastModified>2026-05-11T10:17:41Z</LastModified><StorageClass>${storageClass}</StorageClass>`
@@ -175,6 +176,7 @@ test('each failure is one sentence without a secret, and none is taken for a mis
     [error(403, 'SignatureDoesNotMatch'), /check AWS_SECRET_ACCESS_KEY/],
     [error(507, 'XMinioStorageFull'), /It is full/],
     [response => response.writeHead(403).end(garageQuota), /It is full/],
+    [response => response.writeHead(403).end(b2Cap), /It is full/],
     [error(403, 'AccessDenied'), /Check the rights/],
     [error(500, 'InternalError'), /answers 500 InternalError/],
     [response => response.writeHead(404).end('<html>not found</html>'), /answers 404. Check AWS_ENDPOINT_URL/],
