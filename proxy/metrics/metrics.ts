@@ -111,7 +111,7 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
   },
   flotilla_held_bytes: {
     unit: 'bytes',
-    help: 'Size of that content in the Kubo of this peer, as far as it is known',
+    help: 'Sum of the known sizes of that content in the Kubo of this peer. Shared blocks count for each pin, so less may become free',
     read: overview => own(overview)?.heldBytes ?? 0
   }
 }

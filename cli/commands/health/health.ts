@@ -58,7 +58,7 @@ export const healthCommand = command({
     const notes = [
       ...(showsTransfers ? describeTransfers(overview) : []),
       ...(overview.notes ?? []),
-      ...(overview.held ? [describeHeld(overview.held)] : []),
+      ...(overview.held ? [describeHeld(overview.held, overview.peers)] : []),
       ...(own && (isIncomplete || (process.stdout.isTTY && !options.json)) ? [own.summary] : [])
     ]
     if (options.json)

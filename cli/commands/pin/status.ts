@@ -181,7 +181,7 @@ async function showScreen(client: FlotillaClient, overview: Overview): Promise<v
     ...describeTransfers(overview),
     // The table has the age of each peer's last scrub.
     ...describeScrubs(peers.map(({ scrubEndAgeMs: _, ...peer }) => peer)),
-    ...(overview.held ? [describeHeld(overview.held)] : []),
+    ...(overview.held ? [describeHeld(overview.held, overview.peers)] : []),
     ...describeGcPauses(overview),
     ...(await outsideCopies(client))
   ])
@@ -228,7 +228,7 @@ function describeOverview(overview: Overview, shortage: Shortage | null): readon
     ...peers.toSorted(byName).flatMap(peer => (peer.totalBytes ? `Used on ${peer.name || peer.id}: ${usedOf(peer)}` : [])),
     ...describeTransfers(overview),
     ...describeScrubs(peers.toSorted(byName)),
-    ...(overview.held ? [describeHeld(overview.held)] : []),
+    ...(overview.held ? [describeHeld(overview.held, overview.peers)] : []),
     ...describeGcPauses(overview),
     '',
     ...describeHealth(overview, shortage)

@@ -2,6 +2,7 @@
 
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { formatBytes, formatCount, formatDateTime, plural, sanitize, shortId } from '../../../src/status/format.ts'
+import { heldSize } from '../../../src/status/held.ts'
 import type { Port } from '../../../src/types.ts'
 import { actionButton, button, labelledField, pageHeader, skeleton, type TableRow, table } from './components.ts'
 import { type Child, h, update } from './dom.ts'
@@ -178,10 +179,11 @@ export class TrashPage implements Page {
 }
 
 function heldText(): string {
-  const { held } = live.overview ?? {}
+  const { held, peers = [] } = live.overview ?? {}
   const risk = 'Content that is not held stays only while another request wants it, or until Kubo collects garbage.'
   if (held === undefined) return risk
-  const space = held.isComplete || held.bytes > 0 ? `, which takes ${held.isComplete ? '' : 'at least '}${formatBytes(held.bytes)}` : ''
+  const size = heldSize(held, peers, formatBytes)
+  const space = size === undefined ? '' : `, which takes ${size}. Blocks that it shares with pins do not become free`
   return `The Kubos hold the content of ${plural(held.pins, 'removed pin')}${space}.`
 }
 

@@ -86,7 +86,7 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   scrub_end_age_ms: 'time since its last scrub ended',
   used_bytes: "the size of its Kubo's repository, with garbage; absent if it is unknown",
   total_bytes: 'what its Kubo may store: `Datastore.StorageMax`, or less if its disk ends sooner',
-  held_bytes: 'the size of the content of removed pins that its Kubo keeps'
+  held_bytes: 'the sum of the sizes of the removed pins whose content its Kubo keeps; shared blocks count for each, so less may become free'
 })
 
 const heldSpaceJson = object<HeldSpace>({
