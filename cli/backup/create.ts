@@ -23,11 +23,14 @@ import { type Changes, EarlierPins, type PinWithPast, requireSamePassphrase, was
 import type { Snapshot } from './repository/catalog.ts'
 import type { Trend } from './repository/documents.ts'
 import type { SnapshotDraft } from './repository/draft.ts'
-import { comparable, nextTrend, snapshotsBeforeDrops } from './repository/drops.ts'
+import { comparable, nextTrend, snapshotsBeforeDrops, type Turnover } from './repository/drops.ts'
 import { repairOlder } from './repository/repair.ts'
 import type { Repository } from './repository/repository.ts'
 import type { StoredBlocks } from './repository/stored-blocks.ts'
+import { ignoring } from './repository/target.ts'
+import { savedPins } from './saved-pins.ts'
 import { fetchState, type Saved } from './saved-state.ts'
+import { TurnoverCounter } from './turnover.ts'
 
 type Cluster = Pick<ClusterApi, 'overview' | 'saveState' | 'exportState' | 'statuses' | 'allocation' | 'readBlocks' | 'findPins'>
 
@@ -100,7 +103,10 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
     const changes = await run.savePins(pinsOfLines(spool.read().chunks), { isLacking, previous })
     if (document !== null) await draft.write('state', JSON.stringify(document))
     const repaired = await repairOlder(repository, draft, run.ends)
-    const trend = nextTrend(snapshots, { ...series, ...draft.counts }, { wentPins: changes?.wentWithContent, dropShareMax })
+    // One clock that is ahead must not make removed pins look expired.
+    const passedMs = Math.min(clock.wallMs(), state.takenAt ?? Number.POSITIVE_INFINITY)
+    const turnover = changes && (await run.countTurnover(pinsOfLines(spool.read().chunks), { changes, passedMs }))
+    const trend = nextTrend(snapshots, { ...series, ...draft.counts }, { wentPins: changes?.wentWithContent, turnover, dropShareMax })
     const snapshot = await draft.commit({ isComplete: true, isUnconfirmed, logIndex, continues: state.continues, keys: state.keys, trend })
     const damagedSnapshots = snapshots.filter(({ id, verdict }) => (draft.verdicts.get(id) ?? verdict) !== 0).length
     return { snapshot, state, repaired, changes, drop: newDrop(snapshots, trend), damagedSnapshots }
@@ -138,6 +144,7 @@ class Run {
   readonly #parts: Parts
   readonly #options: RunOptions
   readonly #arriving: ArrivingPins
+  readonly #turnover = new TurnoverCounter()
   #waitedMs = 0
 
   constructor(parts: Parts, options: RunOptions) {
@@ -193,10 +200,21 @@ class Run {
         const { cid, mode, name } = one.pin
         const { reason: missing, isNeverHad } = unsaved.get(cid) ?? {}
         earlier.count(one)
+        if (one.before === undefined && missing === undefined) this.#turnover.addNew(one.pin)
         await draft.addRoot({ cid, isDirect: mode === 'direct', name, missing, isNeverHad, wasSavedBefore: wasEverSaved(one) })
       }
     }
     return earlier.changes
+  }
+
+  /** Call it after {@link savePins}. @returns `undefined` if the earlier pins cannot be read */
+  async countTurnover(
+    pins: AsyncIterable<Pin>,
+    { changes: { previous, went }, passedMs }: { changes: Changes; passedMs: number }
+  ): Promise<Turnover | undefined> {
+    // If none went, the earlier pins have nothing to explain.
+    if (went === 0) return this.#turnover.ofNewPins
+    return this.#turnover.count(savedPins(this.#parts.repository, previous), pins, passedMs).catch(ignoring('unreadable'))
   }
 
   /** @returns the pins that still lack blocks */

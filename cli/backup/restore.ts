@@ -1,6 +1,7 @@
 /**
- * Restores a snapshot, and takes nothing away from the cluster. The order matters: deny rules, which keep content out, and tokens, which
- * tell an import who owns a pin; then content and pins; at last names and published pinsets, which must not lead to content that is not there.
+ * Restores a snapshot, and takes nothing away from the cluster. The order matters: deny rules, which keep content out, tokens, which
+ * tell an import who owns a pin, and the settings, which place it; then content and pins; at last names and published pinsets, which must not
+ * lead to content that is not there.
  */
 import { text } from 'node:stream/consumers'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'

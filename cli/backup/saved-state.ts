@@ -46,6 +46,8 @@ const nouns: Readonly<Record<Noun, string>> = {
 export interface Saved {
   /** The state as the snapshot stores it. `null` if the state could not be read. */
   readonly document: Json | null
+  /** The time of the cluster, in Unix milliseconds. Absent if the state could not be read. */
+  readonly takenAt?: number
   readonly origins: readonly string[]
   readonly continues: readonly string[]
   readonly keys: Manifest['keys']
@@ -96,6 +98,7 @@ export async function fetchState(
       ...savedStateJson.write(withKeys(state, {})),
       keys: sealed
     },
+    takenAt: state.takenAt,
     origins: state.origins,
     continues: state.continues ?? [],
     keys: signers.length === 0 ? 'none' : sealed === null ? 'left_out' : 'saved',
@@ -153,12 +156,13 @@ type Restorer = Pick<ClusterApi, 'restoreState'>
 
 export interface OpenState {
   /**
-   * Deny rules, which keep content out, and tokens, whose prefixes tell an import who owns a pin.
+   * Deny rules, which keep content out, tokens, whose prefixes tell an import who owns a pin, and rows, whose settings place the pins.
    * @returns in `denied` the rules that could not be added, or were only tried: the caller must keep their content out
    */
   restoreBefore(api: Restorer, options?: Abortable): Promise<StateOutcome & { readonly denied: readonly Cid[] }>
   /**
-   * It restores names, rows and published pinsets. Call it once all pins are imported: followers drop what a list lacks.
+   * It restores names and published pinsets, and tries the postponed rows again. Its outcome has all rows. Call it once all pins are
+   * imported: followers drop what a list lacks.
    * @param options.lacksPins some were not made for lack of content, of which followers may have the last copy. Pinsets then wait
    * @param options.hasFailed no Kubo has pinned some, so the restore is not at its end
    */
@@ -204,6 +208,7 @@ export async function openState(document: unknown, options: OpenStateOptions): P
   const state = withKeys(chosen, needsKeys ? await keysOf(objectOf(json.keys, 'keys'), options) : {})
   const none = emptied(state)
   let lacksItems = false
+  let settledRows: readonly RestoredItem[] = []
   return {
     async restoreBefore(api, { signal } = {}) {
       const { rules, denied } = await sendRules(api, [all], { signal })
@@ -212,12 +217,17 @@ export async function openState(document: unknown, options: OpenStateOptions): P
       lacksItems = [...rules, ...tokens].some(isPostponed)
       const warning = `Tokens that the saved cluster revoked after ${formatTime(state.takenAt)} are valid again: check "flotilla token ls".`
       const isWarned = !options.isTrial && tokens.some(({ status }) => status === 'restored')
-      return { ...outcomeOf([...rules, ...tokens], { ...options, notes: [...unread, ...(isWarned ? [warning] : [])] }), denied }
+      const rows = await sendRows(api, state, { ...options, signal }).catch(leaveRowsForLater)
+      settledRows = rows.filter(row => !isPostponed(row))
+      const notes = [...unread, ...(isWarned ? [warning] : []), ...(options.isTrial ? [] : postponedSettingsNotes(rows))]
+      return { ...outcomeOf([...rules, ...tokens], { ...options, notes }), denied }
     },
     async restoreAfter(api, { isRestored, lacksPins, hasFailed, signal }) {
       if (options.isOneCid) return nothing()
       const names = await sendNames(api, state, { ...options, isRestored, signal })
-      const rows = await sendRows(api, state, { ...options, signal })
+      const settled = new Set(settledRows.map(({ name }) => name))
+      const open = state.rows?.filter(row => !settled.has(itemOfRow(row).name))
+      const rows = [...settledRows, ...(await sendRows(api, { ...state, rows: open }, { ...options, signal }))]
       // The cluster takes the completion of the pinsets for the end of the restore.
       const isUnfinished = hasFailed || lacksItems || [...names, ...rows].some(isPostponed)
       const detail =
@@ -344,12 +354,24 @@ async function sendNames(
 
 async function sendRows(api: Restorer, state: SavedState, options: OpenStateOptions & Abortable): Promise<readonly RestoredItem[]> {
   const { rows } = state
-  if (rows === undefined) return []
+  if (rows === undefined || rows.length === 0) return []
   const items = await send(api, { ...emptied(state), rows }, 'list', { ...options, isUnfinished: true })
   // COMPAT(0.3.0): a peer of that version ignores rows.
   const answered = new Map(items.map(item => [item.name, item]))
   const detail = 'was left out, because the peer has an older version: upgrade the cluster'
   return rows.map(itemOfRow).map(item => answered.get(item.name) ?? { ...item, status: 'conflict', detail })
+}
+
+/** A damaged row or an older member must not keep the pins from being restored. The second attempt reports the error. */
+function leaveRowsForLater(error: unknown): readonly RestoredItem[] {
+  if (isFault(error, 'invalid') || isFault(error, 'older_peers')) return []
+  throw error
+}
+
+/** A restore can take days, so the operator learns before the first pin that it may be better to begin again. */
+function postponedSettingsNotes(rows: readonly RestoredItem[]): readonly string[] {
+  const settings = rows.find(row => row.table === 'config' && isPostponed(row))
+  return settings ? [`Pins are placed without the saved settings. Their row ${settings.detail}.`] : []
 }
 
 function nounOf({ kind, table }: RestoredItem): Noun {

@@ -30,6 +30,8 @@ export const startSchema = z.object({
 const trendSchema = z.object({
   /** The run with the most pins since the last large drop. */
   peak: z.object({ sequence: count, pins: count }),
+  /** By how many pins expiry has lowered the total since the peak. Releases up to 0.7.0 record none, and ignore it. */
+  expiredPins: count.optional(),
   /** The snapshots from before a large drop, by id, each with the number of pins that went. */
   drops: z.record(z.string(), count)
 })

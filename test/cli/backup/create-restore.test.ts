@@ -8,6 +8,7 @@ import { Repository } from '../../../cli/backup/repository/repository.ts'
 import { type RestoreOptions, restoreLost, restoreSnapshot, type Unrestored } from '../../../cli/backup/restore.ts'
 import type { UnconfirmedOptions } from '../../../src/api/call-options.ts'
 import { ClusterError } from '../../../src/errors.ts'
+import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import { Secret } from '../../../src/secret.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { Content, Machine, MemoryTarget, refusing } from '../../support/backup-world.ts'
@@ -663,6 +664,77 @@ test('the snapshot before a drop that new pins hide is named by create and resto
   assert.match(notes.join(), new RegExp(`^12 pins went after .* --snapshot ${id}`))
   assert.deepEqual(await world.restore({ id }), { pins: 20, unrestored: [] })
   assert.equal((await machine.prune(target, { remove: [id] })).kept.size, 1)
+})
+
+interface Change {
+  /** What is special about the pin before the first run, and about the one that has its place at the second. */
+  readonly old?: (at: number, nowMs: number) => Partial<Pin>
+  readonly next?: (old: Cid, at: number, world: World) => Partial<Pin>
+  readonly isNextDead?: boolean
+  readonly isNextEarly?: boolean
+  /** How far the time of the cluster is from that of the command. */
+  readonly clusterOffsetMs?: number
+}
+
+/** Twelve of 32 pins go between two runs a day apart, and twelve others come. @returns the pins of the drop */
+async function dropAfter({ old, next, isNextDead, isNextEarly, clusterOffsetMs = 0 }: Change): Promise<number | undefined> {
+  using world = new World()
+  const { saved, content, clock } = world
+  const plain: Partial<Pin> = { name: '', expireAt: null, pinUpdate: null, metadata: {} }
+  for (let at = 0; at < 20; at++) world.pin(content.leaf(`stays ${at}`), plain)
+  const gone = Array.from({ length: 12 }, (_, at) => world.pin(content.leaf(`old ${at}`), { ...plain, ...old?.(at, clock.wallMs()) }))
+  const addNext = (): void => {
+    for (const [at, from] of gone.entries()) {
+      const cid = content.leaf(`next ${at}`)
+      if (isNextDead) saved.arriving.add(cid)
+      world.pin(cid, { ...plain, ...next?.(from, at, world) }, isNextDead ? [cid] : [])
+    }
+  }
+  if (isNextEarly) addNext()
+  await world.create()
+  if (!isNextEarly) addNext()
+  for (const cid of gone) saved.pins.delete(cid)
+  saved.state = { ...saved.state, takenAt: clock.wallMs() + clusterOffsetMs }
+  const { changes, drop } = await world.create()
+  assert.equal(changes?.went, 12)
+  assert.equal((await world.machine.prune(world.target, { policy: { last: 1 } })).kept.size, drop ? 2 : 1)
+  return drop?.pins
+}
+
+/** The fields of a pin whose requests have these keys. */
+function requested(name: string, keys: readonly string[], expiries: readonly number[] = []): Partial<Pin> {
+  const pin: Pin = { ...examplePin, name, expireAt: null, metadata: {} }
+  const [base = assert.fail()] = requestsOf(pin)
+  const requests = keys.map((key, at) => ({ ...base, key, ...(expiries[at] !== undefined && { expireAt: expiries[at] }) }))
+  const { metadata, expireAt } = withRequests(pin, requests)
+  return { name, metadata, expireAt }
+}
+
+test('pins that have expired keep no snapshot, unless a request or a clock says that their time had not come', async () => {
+  const expiring = (days: number) => (_: number, nowMs: number) => ({ expireAt: nowMs + days * dayMs })
+  assert.equal(await dropAfter({ old: expiring(0.5) }), undefined)
+  assert.equal(await dropAfter({ old: expiring(2), clusterOffsetMs: 5 * dayMs }), 12)
+  assert.equal(await dropAfter({ old: expiring(0.5), clusterOffsetMs: -dayMs }), 12)
+  assert.equal(await dropAfter({ old: (_, nowMs) => requested('shared', ['', 'other'], [nowMs + 1_000]) }), 12)
+})
+
+test('pins that an update has replaced keep no snapshot, if it is new, has its content, and had one owner to replace', async () => {
+  const next = (pinUpdate: Cid) => ({ pinUpdate })
+  assert.equal(await dropAfter({ next }), undefined)
+  assert.equal(await dropAfter({ next, isNextDead: true }), 12)
+  assert.equal(await dropAfter({ next, isNextEarly: true }), 12)
+  assert.equal(await dropAfter({ next, old: () => requested('shared', ['', 'other']) }), 12)
+})
+
+test('several updates or deploys between two runs are followed by the name, and a new pin with that name alone replaces nothing', async () => {
+  const named = (at: number) => ({ name: `dataset ${at}` })
+  const between = (at: number, world: World) => ({ pinUpdate: world.content.leaf(`between ${at}`) })
+  assert.equal(await dropAfter({ old: named, next: (_, at, world) => ({ ...named(at), ...between(at, world) }) }), undefined)
+  assert.equal(await dropAfter({ next: (_, at, world) => between(at, world) }), 12)
+  assert.equal(await dropAfter({ old: named, next: (_, at) => named(at) }), 12)
+  const version = (number: number) => requested('site', [`version-${number}`])
+  assert.equal(await dropAfter({ old: version, next: (_, at) => version(12 + at) }), undefined)
+  assert.equal(await dropAfter({ old: version, next: (_, at) => (at === 0 ? version(12) : {}) }), 12)
 })
 
 test('another passphrase is refused unless it is changed on purpose, also after a run without keys', async () => {

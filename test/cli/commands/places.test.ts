@@ -116,6 +116,26 @@ test('a pin is spread after the state of its cluster was restored, also with a p
   await until('it has an off-site holder', async () => (await cluster.allocation(pin.cid)).allocations.includes(peerIds[2]))
 })
 
+test('the saved settings apply before the first pin of a restore, and are reported once, with the names', async () => {
+  const [saved, next] = [await testCluster(), await testCluster()]
+  await saved.changeConfig({ set: { allocate_by: 'tag:region' } })
+  await until('the saved cluster has its own origin', async () => (await fetchState(saved, {})).origins[0] !== saved.clusterId)
+  const state = await openState((await fetchState(saved, {})).document, {})
+  assert.deepEqual((await state.restoreBefore(next)).lines, [])
+  assert.match((await next.config()).settings.find(({ key }) => key.endsWith('allocate_by'))?.value ?? '', /tag:region/)
+  assert.deepEqual((await state.restoreAfter(next, { isRestored: async () => true })).lines, ['Restored: 1 settings row.'])
+})
+
+test('a restore that must leave the settings out says so before the first pin', async () => {
+  const [saved, next] = [await testCluster(), await testCluster()]
+  await saved.addToken('admin', { may: 'administer' })
+  await saved.changeConfig({ set: { require_token: 'true' } })
+  await until('the saved cluster has its own origin', async () => (await fetchState(saved, {})).origins[0] !== saved.clusterId)
+  const state = await openState((await fetchState(saved, {})).document, {})
+  assert.match((await state.restoreBefore(next)).lines.join(), /Pins are placed without the saved settings.* would lock you out/)
+  assert.equal((await state.restoreAfter(next, { isRestored: async () => true })).isWhole, false)
+})
+
 test('a new version that cannot go to a chosen peer remembers it, and moves there later', async () => {
   const { cluster } = await open()
   await cluster.setDuty(peerIds[1], 'cordoned')

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Compared, nextTrend, snapshotsBeforeDrops } from '../../../../cli/backup/repository/drops.ts'
+import { type Compared, nextTrend, snapshotsBeforeDrops, type Turnover } from '../../../../cli/backup/repository/drops.ts'
 
 interface Run {
   readonly pins: number
   readonly wentPins?: number
   readonly neverHadPins?: number
   readonly dropShareMax?: number
+  readonly turnover?: Turnover
 }
 
 function snapshotOf(sequence: number, { pins, neverHadPins = 0 }: Run): Compared {
@@ -36,6 +37,33 @@ test('a slow drain holds the fullest snapshot that is left, and steady turnover 
   const drain = Array.from({ length: 30 }, (_, night) => ({ pins: 1_000 - 10 * night }))
   assert.deepEqual([heldAfter(drain, 25), heldAfter(drain, 7)], [[1_000], [860]])
   assert.deepEqual(heldAfter(drain.map(() => ({ pins: 1_000, wentPins: 100 }))), [])
+})
+
+function turnoverOf(counts: Partial<Turnover>): Turnover {
+  return { expired: 0, replaced: 0, cameExpiring: 0, permanent: 0, wentPermanent: 0, ...counts }
+}
+
+test('expiry lowers the total for good without a drop, and a later removal is measured against the rest', () => {
+  const expiring = [1_000, 700, 400, 100, 100].map((pins, night, all) => {
+    const wentPins = (all[night - 1] ?? pins) - pins
+    return { pins, wentPins, turnover: turnoverOf({ expired: wentPins }) }
+  })
+  assert.deepEqual(heldAfter(expiring), [])
+  assert.deepEqual(heldAfter([...expiring, ...[90, 80, 70].map(pins => ({ pins, wentPins: 10 }))]), [80])
+})
+
+test('planned turnover hides neither a sudden nor a slow removal of other pins', () => {
+  const previews = { expired: 300, cameExpiring: 300 }
+  const after = (went: number, counts: Partial<Turnover>) =>
+    heldAfter([{ pins: 1_000 }, { pins: 1_000 - went, wentPins: 300 + went, turnover: turnoverOf({ ...previews, ...counts }) }])
+  assert.deepEqual([after(140, {}), after(141, {})], [[], [1_000]])
+  assert.deepEqual([after(2, { permanent: 5, wentPermanent: 2 }), after(3, { permanent: 5, wentPermanent: 3 })], [[], [1_000]])
+  // The number of previews goes up and down by more than the ten pins that are removed each night.
+  const drain = Array.from({ length: 30 }, (_, night) => {
+    const [expired, cameExpiring] = night % 2 === 1 ? [320, 300] : [300, 320]
+    return { pins: 1_000 - 10 * night - 20 * (night % 2), wentPins: expired + 10, turnover: turnoverOf({ expired, cameExpiring }) }
+  })
+  assert.equal(heldAfter(drain).length, 1)
 })
 
 test('dead CIDs neither cause a drop nor hide one', () => {
