@@ -5,6 +5,7 @@ import type { Access, ClusterApi } from '../src/api/cluster-api.ts'
 import type { ConsensusObserver } from '../src/api/consensus-observer.ts'
 import type { ContentApi } from '../src/api/gateway.ts'
 import type { FailoverApi } from '../src/api/proxy-failover.ts'
+import type { ServedCertificate } from '../src/api/served-certificate.ts'
 import type { UploadApi } from '../src/api/upload-pipeline.ts'
 import { messageOf } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
@@ -48,6 +49,8 @@ export interface Peer extends ClusterApi, AsyncDisposable {
   whyNotReady(): string
   /** Announces to other peers and to clients which ports of this peer are open. */
   offer(services: PeerServices): void
+  /** Has `health` announce the end of the certificate that a port shows. */
+  noteCertificate(certificate: ServedCertificate): void
   /**
    * Passes HTTP connections of ipfs-cluster clients, which arrive on the port for peers, to `accept` until the result is disposed. These
    * clients have proved that they know the secret.
@@ -113,6 +116,7 @@ export async function startPeer(parts: PeerParts, settings: PeerSettings, { sign
     awaitPolicy: options => features.awaitPolicy({ ...options, untilMs }),
     whyNotReady: core.agreed.whyNot,
     offer: services => core.peers.offer(services),
+    noteCertificate: features.noteCertificate,
     serveHttp: accept => core.network.serveSockets('/libp2p-http', accept, { isOpen: true }),
     async [Symbol.asyncDispose]() {
       if (!owned.disposed) await consensus.handOver({ signal: AbortSignal.timeout(leadershipTransferMs) })

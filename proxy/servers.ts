@@ -40,7 +40,7 @@ interface Servers extends AsyncDisposable {
   readonly services: PeerServices
 }
 
-interface ServersParts extends Pick<RestParts, 'serveHttp' | 'canTakePins'>, Omit<MetricsParts, 'api'> {
+interface ServersParts extends Pick<RestParts, 'serveHttp' | 'canTakePins' | 'onCertificate'>, Omit<MetricsParts, 'api'> {
   readonly api: ClusterApi
   readonly access: Access
   readonly content: ContentApi
@@ -51,13 +51,13 @@ interface ServersParts extends Pick<RestParts, 'serveHttp' | 'canTakePins'>, Omi
 
 /** @throws ClusterError `cannot_start` if one cannot listen. Nothing is left open then. */
 export async function openServers(
-  { api, access, content, failover, uploads, log, serveHttp, canTakePins, ...measured }: ServersParts,
+  { api, access, content, failover, uploads, log, serveHttp, canTakePins, onCertificate, ...measured }: ServersParts,
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
   // prom-client is loaded only if the metrics are served.
   const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, ...measured }) : undefined
-  const served = { api, access, content, uploads, log, metrics }
+  const served = { api, access, content, uploads, log, metrics, onCertificate }
   const metricsServer: OpenServer | null = opened.use(
     settings.metrics && metrics ? await openMetricsServer({ metrics, log }, settings.metrics) : null
   )

@@ -32,8 +32,11 @@ export type Fault =
   | { readonly code: 'peer_unreachable'; readonly peer: PeerId | null }
   | { readonly code: 'wrong_cluster' }
   | { readonly code: 'not_a_member' }
-  /** `isKnown`: the credentials are valid, but do not allow this call. */
-  | { readonly code: 'unauthorized'; readonly isKnown?: true }
+  /**
+   * `isKnown`: the credentials are valid, but do not allow this call. `expiredToken`: the name of the token whose secret was right until
+   * its expiry or the end of its grace period. Only the servers of a peer get it.
+   */
+  | { readonly code: 'unauthorized'; readonly isKnown?: true; readonly expiredToken?: string }
   | { readonly code: 'timeout' }
   /** The configuration, the folder, a port or the disk does not allow the peer to run. */
   | { readonly code: 'cannot_start' }
@@ -81,6 +84,11 @@ export function cannotStart(message: string, cause?: unknown): ClusterError {
 
 export function isFault<C extends FaultCode>(error: unknown, code: C): error is ClusterError & { fault: Extract<Fault, { code: C }> } {
   return error instanceof ClusterError && error.code === code
+}
+
+/** The name of the token, if the error refuses a secret because it has ended. */
+export function expiredTokenOf(error: unknown): string | undefined {
+  return isFault(error, 'unauthorized') ? error.fault.expiredToken : undefined
 }
 
 /** For `catch`: turns a missing pin into `undefined`, and rethrows all other errors. */

@@ -35,6 +35,8 @@ export const problemTitles = {
   'peers-relayed': 'Peers are connected only through a relay',
   'kubos-relayed': 'Kubos are connected only through their peers',
   'clock-wrong': 'The clock of a peer is wrong',
+  'certificate-expiring': 'A certificate is about to expire, or has expired',
+  'token-expiring': 'A token that is in use is about to expire, or has expired',
   'name-expiring': 'An IPNS record is about to expire',
   'name-taken-over': 'Somebody else publishes with the key of a name',
   'name-unresolved': 'A name does not resolve by IPNS',

@@ -239,6 +239,7 @@ async function runPeer(
         pinRequests: () => peer.pinRequests(),
         canTakePins: options => peer.canTakePins(options),
         observeConsensus: observer => peer.observeConsensus(observer),
+        onCertificate: certificate => peer.noteCertificate(certificate),
         serveHttp: servesMembersPort(config)
           ? accept => peer.serveHttp(socket => (isStillServed() ? accept(socket) : socket.destroy()))
           : undefined

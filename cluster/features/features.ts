@@ -16,6 +16,7 @@ import { buildCapacity } from './capacity/capacity-feature.ts'
 import { buildConfig } from './config/config-feature.ts'
 import { configTable } from './config/config-table.ts'
 import { buildCustomers } from './customers/customers-feature.ts'
+import { buildExpiry } from './expiry/expiry-feature.ts'
 import { buildFeed } from './feed/feed-feature.ts'
 import { buildFollowers } from './followers/followers-feature.ts'
 import { publicationTable } from './followers/publication-table.ts'
@@ -59,7 +60,8 @@ export function buildFeatures(core: Core) {
   const ipns = buildIpns(core)
   const names = buildNames(core, { ipns, denials, trash })
   const gateway = buildGateway(core, { blockIndex, names, denials })
-  const customers = buildCustomers(core, { config, names })
+  const expiry = buildExpiry(core)
+  const customers = buildCustomers(core, { config, names, expiry })
   const backup = buildBackup(core, {
     rules: takedown.rules,
     names: names.names,
@@ -83,6 +85,7 @@ export function buildFeatures(core: Core) {
     followers,
     names,
     gateway,
+    expiry,
     customers,
     backup,
     localContent,
@@ -98,5 +101,12 @@ export function buildFeatures(core: Core) {
     suspendAutoGc: autoGc.suspendAutoGc,
     ...names.hooks
   }
-  return { all, hooks, accessTo: customers.accessTo, content: gateway.content, awaitPolicy: config.awaitPolicy }
+  return {
+    all,
+    hooks,
+    accessTo: customers.accessTo,
+    content: gateway.content,
+    awaitPolicy: config.awaitPolicy,
+    noteCertificate: expiry.noteCertificate
+  }
 }

@@ -9,6 +9,7 @@ import type { Duplex } from 'node:stream'
 import { type FastifyInstance, type FastifyReply, fastify } from 'fastify'
 import type { Access } from '../../src/api/cluster-api.ts'
 import { trailerLineHeader } from '../../src/api/json/fault.ts'
+import type { ServedCertificate } from '../../src/api/served-certificate.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
@@ -85,6 +86,8 @@ export interface ApiServerParts {
   /** Passes connections from another transport (libp2p) to this server, as plain HTTP, until its result is disposed of. */
   readonly serveHttp?: ((accept: (connection: Duplex) => void) => Promise<AsyncDisposable>) | undefined
   readonly metrics?: SecretMetrics | undefined
+  /** Called with each certificate that this server begins to show. The port of a starting peer has no peer to tell. */
+  readonly onCertificate?: ((certificate: ServedCertificate) => void) | undefined
   /** Whether this origin is the dashboard of another member, which has the same rights as this server's own. */
   readonly isOfMember?: ((origin: string) => boolean | Promise<boolean>) | undefined
 }
@@ -111,6 +114,7 @@ class ApiServer implements OpenServer {
   readonly #app: FastifyInstance
   readonly #log: Log
   readonly #serveHttp: ApiServerParts['serveHttp']
+  readonly #onCertificate: ApiServerParts['onCertificate']
   readonly #logRequest: ReturnType<typeof requestLog>
   readonly #service: Service
   readonly #settings: ApiServerSettings
@@ -130,6 +134,7 @@ class ApiServer implements OpenServer {
     addRoutes(this.#app, callers)
     this.#log = parts.log
     this.#serveHttp = parts.serveHttp
+    this.#onCertificate = parts.onCertificate
     this.#logRequest = requestLog(parts.log)
     this.#service = service
     this.#settings = settings
@@ -176,8 +181,11 @@ class ApiServer implements OpenServer {
     const section = this.#service.section ?? this.#service.name
     let server: Server | HttpsServer
     if (certificate) {
-      const secure = createHttpsServer({ ...options, ...(await readCertificate(certificate, section, this.#log)), minVersion: 'TLSv1.2' })
-      this.#owned.use(watchCertificate(secure, certificate, { log: this.#log, section }))
+      const first = await readCertificate(certificate, section, this.#log)
+      const secure = createHttpsServer({ ...options, ...first, minVersion: 'TLSv1.2' })
+      const onChange = (pem: string): void => this.#onCertificate?.({ section, file: certificate.certFile, pem })
+      onChange(first.cert)
+      this.#owned.use(watchCertificate(secure, certificate, { log: this.#log, section, onChange }))
       server = secure
     } else {
       server = createServer(options)
@@ -355,7 +363,7 @@ function checkCredentials(reply: FastifyReply, checks: Checks, cors: CorsSetting
       if (challenges.length > 0) reply.raw.setHeader('WWW-Authenticate', challenges)
       refuse(reply, service.errors, 401, refused.message)
     }
-    if (refused.isWrong && refusedSecrets) refusedSecrets.refuse(raw.socket.remoteAddress, answer)
+    if (refused.isWrong && refusedSecrets) refusedSecrets.refuse(raw.socket.remoteAddress, answer, refused.expiredToken)
     else answer()
     return false
   }

@@ -14,6 +14,8 @@ export interface Unauthorized {
   readonly challenges: readonly string[]
   /** The request has a password or token, and it is wrong. */
   readonly isWrong: boolean
+  /** The name of the token, if its secret is refused only because it has ended. */
+  readonly expiredToken?: string | undefined
 }
 
 const realm = 'realm="Restricted IPFS Cluster API"'

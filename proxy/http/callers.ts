@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Access, Caller, ClusterApi } from '../../src/api/cluster-api.ts'
 import { tokenIn } from '../../src/api/customers.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, expiredTokenOf } from '../../src/errors.ts'
 import type { Port } from '../../src/types.ts'
 import type { Authentication, Unauthorized } from './auth.ts'
 
@@ -46,7 +46,12 @@ export class RequestCallers {
       // A password may look like a token.
       if (authentication.userCount > 0 && authentication.refusal(authorization) === undefined) return undefined
       if (owner !== undefined && owner.code !== 'unauthorized') return owner
-      return { ...authentication.missing, message: `unauthorized: ${owner?.message ?? 'access denied'}`, isWrong: true }
+      return {
+        ...authentication.missing,
+        message: `unauthorized: ${owner?.message ?? 'access denied'}`,
+        isWrong: true,
+        expiredToken: expiredTokenOf(owner)
+      }
     }
     this.#tokenOwners.set(request, owner)
     return undefined

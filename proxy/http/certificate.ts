@@ -97,11 +97,20 @@ const reasons: Readonly<Record<string, string>> = {
   EISDIR: 'is a folder'
 }
 
+interface WatchOptions {
+  readonly log: Log
+  readonly section: string
+  /** Called with the text of the certificate file, once the server shows it. */
+  readonly onChange: (pem: string) => void
+}
+
 /** Updates the certificate of `server` when the files change. While they do not match each other, the old one stays. */
-export function watchCertificate(server: Server, files: CertificateFiles, { log, section }: { log: Log; section: string }): Disposable {
+export function watchCertificate(server: Server, files: CertificateFiles, { log, section, onChange }: WatchOptions): Disposable {
   const reload = async () => {
     try {
-      server.setSecureContext(await readCertificate(files, section, log))
+      const certificate = await readCertificate(files, section, log)
+      server.setSecureContext(certificate)
+      onChange(certificate.cert)
       log.info({ section, file: files.certFile }, 'the certificate was read again')
     } catch (error) {
       log.warn({ reason: messageOf(error) }, 'the old certificate stays in use')

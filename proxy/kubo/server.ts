@@ -12,7 +12,7 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { allows } from '../../src/api/rights.ts'
 import type { UploadApi } from '../../src/api/upload-pipeline.ts'
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { ClusterError, expiredTokenOf, isFault, messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -428,7 +428,7 @@ class IpfsProxy implements OpenServer {
   #denyToken(error: ClusterError): Decision {
     return serve(({ response, address }) => {
       if (error.code !== 'unauthorized') sendFailure(response, error)
-      else this.#refusedSecrets.refuse(address, () => sendText(response, 403, `${error.message}\n`))
+      else this.#refusedSecrets.refuse(address, () => sendText(response, 403, `${error.message}\n`), expiredTokenOf(error))
     })
   }
 

@@ -47,8 +47,9 @@ export async function openTestServer(
   {
     level = 'info',
     metrics,
+    onCertificate,
     ...settings
-  }: Partial<RestSettings> & { readonly level?: LogLevel; readonly metrics?: RestParts['metrics'] } = {}
+  }: Partial<RestSettings> & Pick<RestParts, 'onCertificate'> & { readonly level?: LogLevel; readonly metrics?: RestParts['metrics'] } = {}
 ): Promise<TestServer> {
   const logged: string[] = []
   const sink = new Writable({
@@ -68,6 +69,7 @@ export async function openTestServer(
         ...noLeases
       },
       failover: noOtherMembers,
+      onCertificate,
       access: api.access,
       canTakePins: api.canTakePins ?? (async () => true),
       metrics,

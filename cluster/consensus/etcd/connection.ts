@@ -6,6 +6,7 @@
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2'
+import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
 import { messageOf } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Endpoints } from './endpoints.ts'
@@ -111,6 +112,17 @@ export class EtcdConnection implements Disposable {
   /** Connects, unless it is connected. Calls do so by themselves. @throws EtcdError */
   async connect(): Promise<void> {
     await this.#connected()
+  }
+
+  /** The certificate of the member, followed by its issuers up to the trusted one. Empty without TLS. @throws EtcdError */
+  async serverCertificates(): Promise<readonly X509Certificate[]> {
+    // Only a socket with TLS has this method.
+    const socket = (await this.#connected()).http.socket as Partial<TLSSocket> | undefined
+    const chain = new Set<DetailedPeerCertificate>()
+    // The certificate of an authority is its own issuer.
+    for (let one = socket?.getPeerCertificate?.(true); one?.raw !== undefined && !chain.has(one); one = one.issuerCertificate)
+      chain.add(one)
+    return Array.from(chain, ({ raw }) => new X509Certificate(raw))
   }
 
   /** Closes the connection after a short grace period for calls in flight. The next call reconnects to the same member. */

@@ -8,7 +8,7 @@ import type { Access, Caller, ClusterApi } from '../../../src/api/cluster-api.ts
 import type { PinCall, UnpinCall } from '../../../src/api/core.ts'
 import type { TokenAllowance } from '../../../src/api/customers.ts'
 import { allows, type Right } from '../../../src/api/rights.ts'
-import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { ClusterError, expiredTokenOf, messageOf } from '../../../src/errors.ts'
 import type { AgreedPolicy } from '../../../src/policy.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Author, Port } from '../../../src/types.ts'
@@ -30,6 +30,8 @@ export interface CallersParts extends OwnPinsParts {
   readonly beginUpload: Quotas['beginUpload']
   /** Called with the name of a token each time it is used. */
   readonly onUse: (token: string) => void
+  /** Called each time that a secret of a token is accepted, or is refused because it has ended. */
+  readonly onSecret: (token: AgreedToken, secret: { readonly isPrevious: boolean }) => void
 }
 
 export class Callers implements Access {
@@ -45,6 +47,8 @@ export class Callers implements Access {
   holder(text: string, address: string, port?: Port): Caller | ClusterError {
     const hash = createHash('sha256').update(text).digest('hex')
     const token = this.#valid(hash, port)
+    const shown = token instanceof ClusterError ? this.#expiredBy(token) : token
+    if (shown !== undefined) this.#parts.onSecret(shown, { isPrevious: shown.hash !== hash })
     if (token instanceof ClusterError) return token
     this.#parts.onUse(token.name)
     const { name, may, prefix } = token
@@ -77,6 +81,11 @@ export class Callers implements Access {
     return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may, ...(isAnonymous && { current }) }) }
   }
 
+  #expiredBy(refusal: ClusterError): AgreedToken | undefined {
+    const name = expiredTokenOf(refusal)
+    return name === undefined ? undefined : this.#parts.tokens().byName.get(name)
+  }
+
   #valid(hash: string, port: Port | undefined): AgreedToken | ClusterError {
     const { requireState, isCutOff } = this.#parts
     try {
@@ -103,9 +112,15 @@ export class Callers implements Access {
         'the token has expired by the clock of this peer, which no member has confirmed yet: try again, or use another peer'
       )
     if (token === undefined || (token.hash !== hash && (token.previous?.until ?? 0) <= nowMs()))
-      return new ClusterError({ code: 'unauthorized' }, 'the token is not valid: it was removed or replaced, or is from another cluster')
+      return new ClusterError(
+        { code: 'unauthorized', ...(token && { expiredToken: token.name }) },
+        'the token is not valid: it was removed or replaced, or is from another cluster'
+      )
     if (token.expireAt !== null && token.expireAt <= nowMs())
-      return new ClusterError({ code: 'unauthorized' }, `the token ${token.name} has expired on ${formatTime(token.expireAt)}`)
+      return new ClusterError(
+        { code: 'unauthorized', expiredToken: token.name },
+        `the token ${token.name} has expired on ${formatTime(token.expireAt)}`
+      )
     return token
   }
 }

@@ -5,6 +5,7 @@ import type { QuotaHook } from '../../pins/pin-hooks.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
 import type { ConfigFeature } from '../config/config-feature.ts'
+import type { ExpiryFeature } from '../expiry/expiry-feature.ts'
 import type { NamesFeature } from '../names/names-feature.ts'
 import { Callers } from './callers.ts'
 import { type CustomerRemovalParts, removeCustomer } from './customer-removal.ts'
@@ -21,9 +22,15 @@ export interface CustomersFeature extends Feature<CustomersApi> {
   readonly accessTo: (api: ClusterApi) => Access
 }
 
+interface Needed {
+  readonly config: ConfigFeature
+  readonly names: NamesFeature
+  readonly expiry: ExpiryFeature
+}
+
 export function buildCustomers(
   core: Core,
-  { config: { policy, guard }, names: { names, problemsUnder } }: { readonly config: ConfigFeature; readonly names: NamesFeature }
+  { config: { policy, guard }, names: { names, problemsUnder }, expiry }: Needed
 ): CustomersFeature {
   const { self, clock, network, pinset, pins, changes, owners, ipfs, copies, health, tasks, emit } = core
   const { consensus, requireState } = core.agreed
@@ -79,7 +86,8 @@ export function buildCustomers(
         isCutOff: core.agreed.isCutOff,
         allowanceOf: token => tokens.allowanceOf(token),
         beginUpload: (...call) => quotas.beginUpload(...call),
-        onUse: name => tokens.noteUse(name)
+        onUse: name => tokens.noteUse(name),
+        onSecret: (...call) => expiry.tokenUses.note(...call)
       }),
     health: tokenHealth(() => pinset.tokens.byName.size > 0),
     async start(subscriptions) {

@@ -37,14 +37,17 @@ test('the server shows the certificate of the files, also once they have changed
   try {
     const files = await make(folder, 'first')
     const second = await make(folder, 'second')
-    await using server = await openTestServer(await testCluster(), { certificate: files })
+    const noted: string[] = []
+    await using server = await openTestServer(await testCluster(), { certificate: files, onCertificate: ({ pem }) => noted.push(pem) })
     assert.deepEqual(await ask(server.url), { status: 200, name: 'first', protocol: 'TLSv1.3' })
     await copyFile(second.certFile, files.certFile)
     await until('it is logged', () => server.logged.some(line => line.includes('the old certificate stays in use')), 15_000)
     assert.equal((await ask(server.url)).name, 'first')
+    assert.deepEqual(noted, [certificates.first.cert])
     await copyFile(second.keyFile, files.keyFile)
     await until('the new one is read', () => server.logged.some(line => line.includes('was read again')), 15_000)
     assert.equal((await ask(server.url)).name, 'second')
+    assert.equal(noted.at(-1), certificates.second.cert)
   } finally {
     await rm(folder, { recursive: true, force: true })
   }

@@ -36,6 +36,26 @@ test('a wrong password is counted, and logged once, by the REST API and the IPFS
   }
 })
 
+test('an expired token is logged as that, with its name, by the REST API and the IPFS proxy', async () => {
+  let offsetMs = 0
+  const cluster = await testCluster({ wallMs: () => Date.now() + offsetMs })
+  const secret = (await cluster.addToken('uploader', { forMs: 60_000 })).token.reveal()
+  await using kubo = await ScriptedKubo.start({ version: says({}) })
+  await using rest = await openTestServer(cluster)
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  offsetMs = 61_000
+  const headers = { Authorization: `Bearer ${secret}` }
+  const answers = await Promise.all([fetch(`${rest.url}/id`, { headers }), call(proxy, 'version', { headers })])
+  assert.deepEqual(
+    answers.map(({ status }) => status),
+    [401, 403]
+  )
+  for (const { logged } of [rest, proxy]) {
+    assert.match(logged.join(''), /"uploader".*an expired token was shown/)
+    assert.doesNotMatch(logged.join(''), new RegExp(`wrong password|${secret}`))
+  }
+})
+
 test('a refusal is delayed by a second; beyond a hundred waiting ones, the others are sent at once', t => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const refusals = new RefusedSecrets({ log: silent, metrics: undefined }, 'rest')

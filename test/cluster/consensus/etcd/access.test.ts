@@ -7,13 +7,14 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import type { EtcdSettings } from '../../../../cluster/consensus/etcd/settings.ts'
+import { EtcdCertificates } from '../../../../cluster/features/expiry/etcd-certificates.ts'
 import { isFault } from '../../../../src/errors.ts'
 import { Secret } from '../../../../src/secret.ts'
 import { EtcdServers, withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
 import { until } from '../../../support/until.ts'
 
-// Covers: cluster/consensus/etcd
+// Covers: cluster/consensus/etcd, cluster/features/expiry
 
 const run = promisify(execFile)
 const cannotStart = (words: RegExp) => (error: unknown) => isFault(error, 'cannot_start') && words.test(error.message)
@@ -95,7 +96,7 @@ async function certificates(folder: string) {
   }
 }
 
-test('a missing and an expired certificate are reported; one that is replaced on disk is used without a restart', {
+test('a missing and an expired certificate are reported; a replaced one is used without a restart; the ends of all are found', {
   skip: withoutEtcd
 }, async () => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-certificates-'))
@@ -144,6 +145,19 @@ test('a missing and an expired certificate are reported; one that is replaced on
   await use('peer')
   const { consensus } = await joining
   await consensus.readBarrier()
+
+  const watched = new EtcdCertificates({ ...settings, ...own })
+  const daysLeft = async () => {
+    for (const worker of watched.workers) await worker.work(new AbortController().signal)
+    return watched.deadlines.map(({ subject, until }) => [subject, Math.round((until - Date.now()) / 86_400_000)])
+  }
+  const ofEtcd = [
+    [`the certificate of etcd at ${settings.endpoints[0]}`, 5],
+    ["the issuer CN=authority of etcd's certificates", 30]
+  ]
+  assert.deepEqual(await daysLeft(), [...ofEtcd, [`the client certificate for etcd in ${own.certFile}`, 5]])
+  await use('old')
+  assert.deepEqual(await daysLeft(), [...ofEtcd, [`the client certificate for etcd in ${own.certFile}`, -1]])
 })
 
 test('an etcd without TLS is distinguished from one that is down', { skip: withoutEtcd }, async () => {

@@ -61,6 +61,7 @@ async function attempt(name: string, { may = 'administer', prefix = '', owner }:
     tokens: () => ({ byName: new Map([['a', token]]) }),
     requireState() {},
     onUse() {},
+    onSecret() {},
     nowMs: () => 0
   }
   const caller = new Callers(parts as unknown as CallersParts).holder('secret', '') // the first call needs no more
@@ -88,6 +89,7 @@ test('a token is called expired only once a second clock has confirmed the time'
     const parts = {
       tokens: () => ({ byName: new Map([['a', token]]) }),
       requireState() {},
+      onSecret() {},
       nowMs: () => 10,
       time: { passedMs: () => passedMs }
     }
@@ -104,7 +106,8 @@ test('a peer that is not ready accepts only the stored token of an operator, at 
       tokens: () => ({ byName: new Map([['a', token]]) }),
       requireState: () => assert.fail(new ClusterError({ code: 'not_ready' }, 'no leader')),
       isCutOff: () => isCutOff,
-      onUse() {}
+      onUse() {},
+      onSecret() {}
     }
     const caller = new Callers(parts as unknown as CallersParts).holder(secret, '', port) // a login needs no more
     return caller instanceof ClusterError ? caller.fault.code : 'accepted'

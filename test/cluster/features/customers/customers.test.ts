@@ -98,7 +98,7 @@ class World {
     const changePins = changes.change.bind(changes)
     const api = { pin: pins.pin.bind(pins), unpin: pins.unpin.bind(pins), changePins } as Partial<ClusterApi> as ClusterApi
     // Only changes are made through it, so the parts for reading are missing.
-    const callers = new Callers({ ...parts, api, tokens: () => pinset.tokens, onUse: () => {} } as never)
+    const callers = new Callers({ ...parts, api, tokens: () => pinset.tokens, onUse: () => {}, onSecret: () => {} } as never)
     return {
       ...{ tokens, pins, trash, pinset, changePins },
       remove: (name: string, options = {}) =>

@@ -63,6 +63,7 @@ function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions 
   const callers = new Callers({
     isOldVersionOf: async () => false,
     isCutOff: () => false,
+    onSecret: () => {},
     policy: () => ({}),
     isTokenRequired: () => false,
     beginUpload: () => assert.fail('nothing is uploaded here'),
