@@ -688,6 +688,8 @@ async function dropAfter({ old, next, isNextDead, isNextEarly, clusterOffsetMs =
       const cid = content.leaf(`next ${at}`)
       if (isNextDead) saved.arriving.add(cid)
       world.pin(cid, { ...plain, ...next?.(from, at, world) }, isNextDead ? [cid] : [])
+      // Otherwise the lower total alone would be a drop.
+      if (isNextDead) world.pin(content.leaf(`other ${at}`), plain)
     }
   }
   if (isNextEarly) addNext()
