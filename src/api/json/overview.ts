@@ -89,7 +89,7 @@ component(peerHealthJson, 'PeerHealth', undefined, {
   total_bytes: 'what its Kubo may store: `Datastore.StorageMax`, or less if its disk ends sooner',
   scarce_resource:
     '`blocks` or `inodes`, if small files use up those of its disk first. `used_bytes` is then their used share of `total_bytes`',
-  held_bytes: 'the size of the content of removed pins that its Kubo keeps'
+  held_bytes: 'the sum of the sizes of the removed pins whose content its Kubo keeps; shared blocks count for each, so less may become free'
 })
 
 const heldSpaceJson = object<HeldSpace>({
