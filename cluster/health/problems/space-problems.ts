@@ -12,7 +12,7 @@ import { type DetectedProblem, detected, ipfsCommand, ofPeer, type PeerCheck } f
 export const autoGcOffSection = reportSection('isAutoGcOff', z.boolean())
 
 export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: Report): DetectedProblem {
-  const { kuboDiskBytes: diskBytes, held } = report
+  const { kuboDiskBytes: diskBytes } = report
   if (report.scarcity?.resource === 'inodes')
     return detected(
       'kubo-full',
@@ -28,28 +28,28 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
       ...adviceForGarbage(report),
       adviceForLimit(report),
       ...adviceForPins,
-      ...adviceForHeld(held)
+      ...adviceForHeld(report)
     )
   const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
   const advice = [
     ...adviceForGarbage(report),
     'If a collection frees too little, free up disk space or enlarge the disk',
     ...adviceForPins,
-    ...adviceForHeld(held),
+    ...adviceForHeld(report),
     adviceForOtherDisk
   ]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 
 const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false, and restart the peer'
-/** A new peer alone frees nothing: no copy leaves a member by itself. */
+/** A new peer alone frees nothing: no copy leaves a member without a balance. */
 const adviceForPins = [
   'Or remove pins, or move copies to members with room, or to a new one, by "flotilla peers balance", and then collect again',
   'Pins that are on every peer, as by default, first need fewer copies: "flotilla pin edit --all --rmin N --rmax N"'
 ]
 
 export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
-  const { maxBytes, totalBytes, held } = report
+  const { maxBytes, totalBytes } = report
   if (!freeBytes || maxBytes === undefined || freeBytes >= freeBytesAt('nearly full', { maxBytes, totalBytes })) return []
   const details = ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes })
   if (report.scarcity !== undefined) {
@@ -71,7 +71,7 @@ export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
     ...adviceForGarbage(report),
     adviceForLimit(report),
     ...adviceForPins,
-    ...adviceForHeld(held),
+    ...adviceForHeld(report),
     whereMovesStop({ freeBytes, maxBytes, totalBytes })
   )
 }
@@ -92,7 +92,7 @@ function adviceForSmallFiles(report: Report): readonly string[] {
     ...adviceForGarbage(report),
     'If a collection frees too little, enlarge the disk',
     ...adviceForPins,
-    ...adviceForHeld(report.held)
+    ...adviceForHeld(report)
   ]
 }
 
@@ -101,11 +101,11 @@ function adviceForLimit(report: Report): string {
 }
 
 /** A Kubo that runs out of space can drop the content that it holds for the trash. */
-function adviceForHeld(held: Report['held']): readonly string[] {
+function adviceForHeld({ held, repoBytes = Number.POSITIVE_INFINITY }: Report): readonly string[] {
   if (held === undefined) return []
-  const size = held.bytes === 0 ? '' : ` (${held.unsized > 0 ? 'at least ' : ''}${formatSize(held.bytes)})`
+  const size = held.bytes === 0 || held.unsized > 0 ? '' : ` (at most ${formatSize(Math.min(held.bytes, repoBytes))})`
   return [
-    `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" free that space for good`
+    `It keeps the content of ${removedPins(held.copies)}${size}: "flotilla trash empty --all" and then "flotilla ipfs gc" delete it for good, except for blocks that it shares with pins`
   ]
 }
 

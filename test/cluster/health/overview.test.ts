@@ -297,11 +297,11 @@ test('held space is complete only if every peer has counted and sized its copies
 })
 
 test('a Kubo that is full, nearly full or drained says what it holds for the trash', () => {
-  const held = { copies: 2, bytes: 5e6, unsized: 1 }
+  const held = { copies: 2, bytes: 5e6, unsized: 0 }
   for (const space of [{ freeBytes: 0 }, { freeBytes: 0, kuboDiskBytes: 1 }, { freeBytes: 1, maxBytes: 100 }])
     assert.match(
-      overviewOf({ reports: { b: report({ held, ...space }) } }).problems.join(),
-      /2 removed pins \(at least 5\.0 MB\): "flotilla trash empty/
+      overviewOf({ reports: { b: report({ held, repoBytes: 3e6, ...space }) } }).problems.join(),
+      /2 removed pins \(at most 3\.0 MB\): "flotilla trash empty/
     )
   const { notes } = overview({ ...observed({ reports: { b: report({ held }) } }), dutyOf: () => 'drained' })
   assert.deepEqual(notes, ['peer-b is drained, but held content does not move: its Kubo still keeps that of 2 removed pins.'])
