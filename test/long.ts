@@ -97,6 +97,7 @@ const checksOf: Record<(typeof parts)[number], () => Check[]> = {
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'regions'),
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'replacements'),
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'space'),
+    ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'balances'),
     ...simulation('sim:copies', 'test/sim-copies/main.ts', amounts.profileSeeds, '--profile', 'collections')
   ],
   properties: () =>

@@ -2,6 +2,7 @@
 import { ClusterError } from '../../src/errors.ts'
 import type { Random } from '../sim/random.ts'
 import { type Block, blocksOf } from '../support/kubo-model/blocks.ts'
+import { ifRefused } from './balances.ts'
 import type { Clients } from './clients.ts'
 import { sizedFiles } from './content.ts'
 import type { Member } from './member.ts'
@@ -33,11 +34,13 @@ export async function runAutoBalances(world: World, random: Random, run: Run): P
   const scenario = new AutoBalances(world, random, run)
   for (const { cid } of [...log.pins.values()]) await scenario.unpin({ cid })
   await run.converge()
-  const limits = random.pick(limitSets)
+  const limits = random.pick<readonly number[]>(limitSets)
   for (const [at, kubo] of kubos.entries())
     Object.assign(kubo, { storageMaxBytes: 1_000 * (limits[at] ?? 0), blockMs: random.pick([20, 400]) })
   invariants.balancingSinceMs = agenda.now
-  await scenario.pinUnevenly({ isBesideLarge: limits[3] === 900 })
+  const hold = random.pick(['none', 'none', 'none', 'maintenance', 'stop'] as const)
+  const pinning = () => scenario.pinUnevenly({ isBesideLarge: limits[3] === 900, hasOutages: hold === 'none' })
+  await (hold === 'none' ? pinning() : hold === 'stop' ? scenario.stopDuring(pinning) : scenario.maintainDuring(pinning))
   await scenario.requireEnd()
   await scenario.requireRestBesideGarbage()
   invariants.balancingSinceMs = null
@@ -58,13 +61,13 @@ class AutoBalances {
   }
 
   /** As behind a balancer, one member gets a copy of each pin. */
-  async pinUnevenly({ isBesideLarge }: { readonly isBesideLarge: boolean }): Promise<void> {
+  async pinUnevenly({ isBesideLarge, hasOutages }: { readonly isBesideLarge: boolean; readonly hasOutages: boolean }): Promise<void> {
     const [world, random] = [this.#world, this.#random]
     const { members, log, clock } = world
     const receiver = members[random.between(0, 2)] as Member
     const preferred = [receiver, ...(isBesideLarge ? members.slice(3) : [])].map(({ id }) => id)
     let isOver = false
-    const outages = this.#causeOutages(() => isOver)
+    const outages = hasOutages && this.#causeOutages(() => isOver)
     for (const [number, content] of sizedFiles.slice(0, livePins + random.between(0, 6)).entries()) {
       await clock.sleep(random.between(100, 2_000))
       world.provider.add(content, null)
@@ -80,6 +83,29 @@ class AutoBalances {
     }
     isOver = true
     await outages
+  }
+
+  async maintainDuring(pinning: () => Promise<void>): Promise<void> {
+    const [world, { clients }] = [this.#world, this.#run]
+    const { id } = world.members[3] as Member
+    await clients.untilDone(peer => peer.setDuty(id, 'maintenance', { forMs: 3_600_000 }))
+    await pinning()
+    await world.clock.sleep(restMs)
+    if ((await this.#noteBalance()) !== null) world.fail(invariant, 'a balance has started during a maintenance')
+    world.count('maintenances')
+    await clients.untilDone(peer => peer.setDuty(id, 'full'))
+  }
+
+  async stopDuring(pinning: () => Promise<void>): Promise<void> {
+    const [world, { clients }] = [this.#world, this.#run]
+    const stop = () => clients.untilDone(peer => peer.stopBalance().then(() => true, ifRefused))
+    const [isStopped] = await Promise.all([world.until(stop, { limitMs: 90_000, everyMs: 250 }), pinning()])
+    if (!isStopped) return
+    await world.clock.sleep(restMs)
+    const status = await this.#noteBalance()
+    if (status?.state !== 'stopped') world.fail(invariant, `after an operator's stop, ${status?.text}`)
+    world.count('stops')
+    await clients.untilDone(peer => peer.startBalance().then(Boolean, ifRefused))
   }
 
   async requireEnd(): Promise<void> {
@@ -107,12 +133,16 @@ class AutoBalances {
     if (fullest - emptiest > gapMax) world.fail(invariant, `pins take ${fullest} of one disk, and all that another has takes ${emptiest}`)
   }
 
-  /** The emptiest small disk gets garbage, but too little for a collection. */
+  /** The emptiest small disk gets garbage, but too little for a collection. Or it gets held content, and collects. */
   async requireRestBesideGarbage(): Promise<void> {
     const { members, clock, agenda, invariants } = this.#world
     const byShare = members.filter(({ kubo }) => kubo.storageMaxBytes < 900_000).sort((one, other) => shareOf(one) - shareOf(other))
     const member = byShare[0] as Member
-    for (const garbage of sizedFiles.slice(40)) if (shareOf(member) < 0.68) member.kubo.add(garbage, null)
+    // Beside the large disk, one more pin can be a reason to give.
+    if (this.#pinnedShareOf(member) - Math.min(...members.map(shareOf)) > 0.08) return
+    this.#world.count('checks beside garbage')
+    if (this.#random.chance(0.3)) await this.#fillWithHeld(member)
+    else for (const garbage of sizedFiles.slice(40)) if (shareOf(member) < 0.68) member.kubo.add(garbage, null)
     const [beganMs, held] = [agenda.now, [...member.kubo.pins.keys()]]
     await clock.sleep(restMs)
     const given = this.#live.find(({ cid }) => held.includes(cid) && !member.kubo.pins.has(cid) && invariants.changesOf(cid, beganMs) > 0)
@@ -122,6 +152,19 @@ class AutoBalances {
   unpin({ cid }: Pick<Block, 'cid'>): Promise<void> {
     const unpinned = this.#run.clients.untilDone(peer => peer.unpin(cid))
     return this.#world.invariants.whileUnpinning(cid, unpinned)
+  }
+
+  async #fillWithHeld(member: Member): Promise<void> {
+    const [world, { clients }] = [this.#world, this.#run]
+    await clients.untilDone(peer => peer.changeConfig({ set: { unpin_delay: '24h' } }))
+    for (const content of sizedFiles.slice(40)) {
+      if (shareOf(member) >= 0.8) break
+      world.provider.add(content, null)
+      await clients.untilDone(peer => peer.pin(content.cid, { replicationMin: 1, replicationMax: 1, userAllocations: [member.id] }))
+      await world.until(() => this.#copiesOf(content) > 0, { limitMs: endMs, everyMs: 100 })
+      await this.unpin(content)
+    }
+    world.count('disks with held content')
   }
 
   /** One member at a time is down, if possible in the middle of a move. */

@@ -81,7 +81,7 @@ export async function runBalance(world: World, random: Random, { clients, faults
 }
 
 /** Held copies and manual pins may have left the disks even. */
-function ifRefused(error: unknown): false {
+export function ifRefused(error: unknown): false {
   if (error instanceof ClusterError && error.fault.code === 'refused') return false
   throw error
 }

@@ -421,6 +421,41 @@ export const mutations: readonly Mutation[] = [
     wrong: 'true'
   },
   {
+    name: 'takes-garbage-for-pins',
+    profile: 'balances',
+    file: 'features/balance/pinned-space',
+    line: 'Math.min(1, bytes / Math.max(1, this.#contentBytes))',
+    wrong: '1'
+  },
+  {
+    name: 'takes-held-content-for-pins',
+    profile: 'balances',
+    file: 'features/balance/pinned-space',
+    line: 'repoBytes - held.bytes',
+    wrong: 'repoBytes'
+  },
+  {
+    name: 'balances-again-after-a-stop',
+    profile: 'balances',
+    file: 'features/balance/balance-record',
+    line: "this.row?.state === 'stopped'",
+    wrong: 'false'
+  },
+  {
+    name: 'balances-during-a-maintenance',
+    profile: 'balances',
+    file: 'features/balance/auto-balancer',
+    line: 'state?.isInMaintenance',
+    wrong: 'false'
+  },
+  {
+    name: 'lets-a-large-disk-block-the-others',
+    profile: 'balances',
+    file: 'features/balance/balance-planner',
+    line: 'withoutStuckDisks(disks, sample, rules)',
+    wrong: 'disks'
+  },
+  {
     name: 'waits-for-a-member-whose-kubo-is-down',
     file: 'reports/report',
     line: 'report?.kuboGoneMs == null',

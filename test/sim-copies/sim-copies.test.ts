@@ -113,6 +113,18 @@ test('small disks take more than their capacity through outages, and no content 
   assert.ok(counts['collections on small disks'] && counts['outages with a repair'], JSON.stringify(counts))
 })
 
+// Evidence for: Balance
+test('automatic balances even out unequal disks through outages, and end', async () => {
+  const happened = new Set<string>()
+  for (const seed of [1, 2, 3]) {
+    const { failure, counts } = await correct.simulate(seed, { profile: 'balances' })
+    assert.equal(failure, null, `npm run sim:copies -- --profile balances --seed ${seed}: ${failure?.invariant}, ${failure?.message}`)
+    for (const what of Object.keys(counts)) happened.add(what)
+  }
+  const expected = ['holders removed by a balance', 'short outages during a move', 'maintenances', 'stops', 'disks with held content']
+  assert.deepEqual(new Set(expected).difference(happened), new Set())
+})
+
 // Evidence for: Collect garbage
 test('members that collect all the time keep what new versions, uploads and restores count on, and free the rest', async () => {
   const happened = new Set<string>()

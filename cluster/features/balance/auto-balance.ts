@@ -47,7 +47,7 @@ export function buildAutoBalance(core: Core, { record, planner, policy, createdA
   const surplusCopies = (): number => records.pinned - tracker.counts().unpinning - wantedCopies()
   const moved = new MovedCopies({ self, record, informer, surplusCopies, isOn, tasks, clock })
   const mayGive = (): boolean => {
-    if (!isOn() || moved.wasInVain || record.row?.endedAt === null || record.row?.state === 'stopped') return false
+    if (!isOn() || moved.wasInVain || record.row?.endedAt === null || record.wasStopped) return false
     const members = candidates()
     return members.some(member => member.id === self && muchEmptierThan(member, members, groups) !== undefined)
   }
@@ -66,8 +66,7 @@ export function buildAutoBalance(core: Core, { record, planner, policy, createdA
     notes({ reportOf }) {
       if (!groups.isReady || record.row?.endedAt === null) return []
       const wasInVain = (peer: PeerId): boolean => inVainSection.of(reportOf(peer)) === true
-      const isStopped = record.row?.state === 'stopped'
-      return autoBalanceNotes({ members: candidates(), groups, isOn: toggle.isOn, isStopped, wasInVain, nameOf })
+      return autoBalanceNotes({ members: candidates(), groups, isOn: toggle.isOn, isStopped: record.wasStopped, wasInVain, nameOf })
     },
     subscribe: () =>
       core.copies.collection.onEnded(collection => {

@@ -19,7 +19,7 @@ import type { BalanceRecord } from './balance-record.ts'
 import { type Disk, movesMax } from './balance-table.ts'
 
 export interface AutoBalancerParts {
-  readonly record: Pick<BalanceRecord, 'row' | 'begin' | 'isAutomatic'>
+  readonly record: Pick<BalanceRecord, 'row' | 'begin' | 'isAutomatic' | 'wasStopped'>
   readonly planner: Pick<BalancePlanner, 'survey' | 'draft'>
   readonly pinset: Pick<Pinset, 'table' | 'count'>
   readonly rows: Pick<RowWriter, 'change'>
@@ -107,7 +107,7 @@ export class AutoBalancer {
 
   async #startIfDue(signal: AbortSignal): Promise<undefined> {
     const { record, repinner, candidates, stateOf, isOn, isLeader, clock, log } = this.#parts
-    if (!isOn() || !isLeader() || record.row?.endedAt === null || record.row?.state === 'stopped') return
+    if (!isOn() || !isLeader() || record.row?.endedAt === null || record.wasStopped) return
     const members = candidates()
     const pinnedBytes = new Map(members.map(({ id }) => [id, stateOf(id)?.pinnedBytes ?? 0] as const).filter(([, bytes]) => bytes > 0))
     if (pinnedBytes.size === 0 || repinner.isRepairing || this.#reasonToWait() !== undefined) return

@@ -41,6 +41,11 @@ export class BalanceRecord {
     return { state, text, startedAt, endedAt, ...moved, failed, peers, ...(isAutomatic && { isAutomatic }) }
   }
 
+  /** Whether an operator has stopped the last balance. No automatic one follows it. */
+  get wasStopped(): boolean {
+    return this.row?.state === 'stopped'
+  }
+
   /** Whether no operator has started the running balance, or else the last one. */
   get isAutomatic(): boolean {
     return this.row !== null && autoBalanceOf(this.#parts.pinset).last?.startedAt === this.row.startedAt

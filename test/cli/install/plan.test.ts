@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
 import { nextSteps } from '../../../cli/install/install.ts'
+import { inodeNotes } from '../../../cli/install/kubo-service.ts'
 import { type InstallOptions, planInstallation } from '../../../cli/install/plan.ts'
 import { ownVersion } from '../../../cli/own-version.ts'
 import { Secret } from '../../../src/secret.ts'
@@ -86,6 +87,20 @@ test('a first installation admits by invitation, sizes its content folder, and l
   assert.deepEqual((await machine.plan()).services, ['ipfs', 'flotilla'])
   await assert.rejects(machine.plan({ content: `${content}2` }), /the content is in/)
   await assert.rejects(machine.plan({ invitation }), /another cluster/)
+})
+
+test('an installed peer balances by itself only in a new cluster, unless a variable says otherwise', async () => {
+  const settingOf = async (options: Partial<InstallOptions>) => (await new TestMachine().plan(options)).config.flotilla.autoBalance
+  assert.deepEqual([await settingOf({}), await settingOf({ variables: { CLUSTER_FLOTILLA_AUTOBALANCE: 'false' } })], ['if-new', false])
+})
+
+test('a disk with the inodes of a default ext4 gets a note, and one with enough or without a limit none', () => {
+  const disk = { bsize: 4_096, bavail: 40e6 }
+  assert.match(inodeNotes('/mnt', { ...disk, files: 10e6, ffree: 10e6 }).join(), /inodes for 10,000,000 blocks.*less than 14.7 kB.*XFS/)
+  assert.deepEqual(
+    [inodeNotes('/mnt', { ...disk, files: 40e6, ffree: 40e6 }), inodeNotes('/mnt', { ...disk, files: 0, ffree: 0 })],
+    [[], []]
+  )
 })
 
 test('only a Kubo that the installation creates collects garbage by itself, and a note says so', async () => {
