@@ -1,5 +1,6 @@
 /** The end of the profile `balances`: most pins go to one of four unequal disks, members fail, and no operator does anything. */
 import { ClusterError } from '../../src/errors.ts'
+import type { PeerId } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
 import { type Block, blocksOf } from '../support/kubo-model/blocks.ts'
 import { ifRefused } from './balances.ts'
@@ -52,7 +53,7 @@ class AutoBalances {
   readonly #run: Run
   readonly #live: Block[] = []
   readonly #starts = new Set<number>()
-  #chosen: { readonly content: Block; readonly holders: string } | undefined
+  #chosen: { readonly content: Block; readonly holders: readonly PeerId[] } | undefined
 
   constructor(world: World, random: Random, run: Run) {
     this.#world = world
@@ -63,7 +64,7 @@ class AutoBalances {
   /** As behind a balancer, one member gets a copy of each pin. */
   async pinUnevenly({ isBesideLarge, hasOutages }: { readonly isBesideLarge: boolean; readonly hasOutages: boolean }): Promise<void> {
     const [world, random] = [this.#world, this.#random]
-    const { members, log, clock } = world
+    const { members, clock } = world
     const receiver = members[random.between(0, 2)] as Member
     const preferred = [receiver, ...(isBesideLarge ? members.slice(3) : [])].map(({ id }) => id)
     let isOver = false
@@ -77,7 +78,7 @@ class AutoBalances {
         world.fail(invariant, `${content.cid} has not got its copies`)
       // From now on a copy that is removed too early is lost.
       world.provider.blocks.clear()
-      if (number === 0) this.#chosen = { content, holders: `${log.pins.get(content.cid)?.allocations}` }
+      if (number === 0) this.#chosen = { content, holders: preferred }
       this.#live.push(content)
       if (this.#live.length > livePins) for (const old of this.#live.splice(random.between(1, livePins), 1)) await this.unpin(old)
     }
@@ -126,7 +127,7 @@ class AutoBalances {
     const odd = this.#live.find(one => log.pins.get(one.cid)?.allocations.length !== copies || this.#copiesOf(one) !== copies)
     if (odd) world.fail(invariant, `${odd.cid} has ${this.#copiesOf(odd)} copies, and the holders ${log.pins.get(odd.cid)?.allocations}`)
     const { content, holders } = this.#chosen ?? {}
-    if (content && `${log.pins.get(content.cid)?.allocations}` !== holders) world.fail(invariant, 'a pin has left its chosen peers')
+    if (content && holders?.some(id => !log.pins.get(content.cid)?.allocations.includes(id))) world.fail(invariant, 'a pin has left its chosen peers')
     // Garbage is no reason to give, but a member that has much of it takes nothing.
     const fullest = Math.max(...members.map(member => this.#pinnedShareOf(member)))
     const emptiest = Math.min(...members.filter(({ kubo }) => kubo.storageMaxBytes < 900_000).map(shareOf))

@@ -38,13 +38,13 @@ const inVainSection = reportSection('wasBalanceInVain', z.boolean())
 export function buildAutoBalance(core: Core, { record, planner, policy, createdAt, nameOf }: AutoBalanceParts): AutoBalance {
   const { self, clock, log, settings, pinset, rows, tasks, emit } = core
   const { candidates, nowMs } = core.peers
-  const { informer, records, tracker } = core.ipfs
+  const { informer, tracker } = core.ipfs
   const { groups } = pinset
   const setting = () => policy().autoBalance ?? settings.policy.keys.autoBalance.own
   const toggle = new AutoBalanceSwitch({ setting, pinset, rows, createdAt, nowMs })
   const isOn = (): boolean => toggle.isOn && groups.isReady
   const wantedCopies = (): number => groups.count(pin => holds(self, pin))
-  const surplusCopies = (): number => records.pinned - tracker.counts().unpinning - wantedCopies()
+  const surplusCopies = (): number => tracker.counts().pinned - tracker.counts().unpinning - wantedCopies()
   const moved = new MovedCopies({ self, record, informer, surplusCopies, isOn, tasks, clock })
   const mayGive = (): boolean => {
     if (!isOn() || moved.wasInVain || record.row?.endedAt === null || record.wasStopped) return false

@@ -40,28 +40,40 @@ export function hasGain(after: readonly Disk[]): boolean {
 }
 
 /**
- * Leaves out the disks above the level that can give next to nothing, or else those below it that can take next to nothing, until none is
- * left. A disk has at most one copy of a pin, and no move may concentrate the copies of a pin in one place.
+ * Leaves out the disks that can give or take next to nothing. A disk has at most one copy of a pin, and no move may concentrate the copies
+ * of a pin in one place. Each disk that is left out changes the level, and with it who gives, so the one with the most weight goes first.
  */
-export function withoutStuckDisks(disks: readonly Disk[], sample: SizedSample, rules: BalanceRules): readonly Disk[] {
-  const level = levelOf(disks)
-  const { givers = [], takers = [] } = Object.groupBy(disks, disk => (disk.usedBytes / disk.capacityBytes > level ? 'givers' : 'takers'))
+export function withoutStuckDisks(disks: readonly Disk[], { pins, weight }: SizedSample, rules: BalanceRules): readonly Disk[] {
   const leveller = new Leveller(disks, rules)
-  const giving = new Set(givers.map(({ peer }) => peer))
+  const possible = pins.map(([pin, bytes]) => {
+    const moves = pin.allocations.flatMap(from => disks.map(({ peer: to }) => ({ from, to })))
+    return { bytes: bytes * weight, moves: moves.filter(move => leveller.allows(pin, move)) }
+  })
+  let kept = disks
+  for (let stuck = mostStuck(kept, possible); stuck !== undefined; stuck = mostStuck(kept, possible)) kept = kept.toSpliced(kept.indexOf(stuck), 1)
+  return kept
+}
+
+interface PossibleMoves {
+  readonly bytes: number
+  /** Those of one pin. */
+  readonly moves: readonly Pick<Move, 'from' | 'to'>[]
+}
+
+function mostStuck(disks: readonly Disk[], possible: readonly PossibleMoves[]): Disk | undefined {
+  const level = levelOf(disks)
+  const excessOf = ({ usedBytes, capacityBytes }: Disk): number => usedBytes - level * capacityBytes
+  const givers = disks.filter(disk => excessOf(disk) > 0)
+  if (givers.length === 0) return undefined
+  const [present, giving] = [new Set(disks.map(({ peer }) => peer)), new Set(givers.map(({ peer }) => peer))]
   const movableBytes = new Map<PeerId, number>()
-  const add = (peer: PeerId, bytes: number) => movableBytes.set(peer, (movableBytes.get(peer) ?? 0) + bytes * sample.weight)
-  // A move between two givers counts for the first, because the second may be a taker once a stuck disk is left out.
-  for (const [pin, bytes] of sample.pins) {
-    const moves = pin.allocations
-      .filter(from => giving.has(from))
-      .flatMap(from => disks.map(({ peer: to }) => ({ from, to })).filter(move => leveller.allows(pin, move)))
-    for (const from of new Set(moves.map(move => move.from))) add(from, bytes)
-    for (const to of new Set(moves.map(move => move.to))) if (!giving.has(to)) add(to, bytes)
+  for (const { bytes, moves } of possible) {
+    const open = moves.filter(({ from, to }) => giving.has(from) && present.has(to))
+    // A move between two givers counts for the first, because the second may be a taker once a stuck disk is left out.
+    const involved = new Set(open.flatMap(({ from, to }) => (giving.has(to) ? [from] : [from, to])))
+    for (const peer of involved) movableBytes.set(peer, (movableBytes.get(peer) ?? 0) + bytes)
   }
   const littleBytes = overshootShare * Math.min(...givers.map(({ capacityBytes }) => capacityBytes))
-  const isStuck = ({ peer }: Disk): boolean => (movableBytes.get(peer) ?? 0) < littleBytes
-  const stuck = (givers.some(isStuck) ? givers : takers).filter(isStuck)
-  if (stuck.length === 0 || givers.length === 0) return disks
-  const rest = disks.filter(disk => !stuck.includes(disk))
-  return withoutStuckDisks(rest, sample, rules)
+  const stuck = disks.filter(({ peer }) => (movableBytes.get(peer) ?? 0) < littleBytes)
+  return stuck.sort((one, other) => Math.abs(excessOf(other)) - Math.abs(excessOf(one)))[0]
 }

@@ -18,12 +18,14 @@ import type { Informer } from '../../reports/informer.ts'
 import type { EndedCollection } from '../../space/garbage-collector.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Records } from '../../tracker/records.ts'
+import type { Tracker } from '../../tracker/tracker-api.ts'
 import { Sample } from './sample.ts'
 
 export interface PinnedSpaceParts {
   readonly self: PeerId
   readonly pinset: Pick<Pinset, 'get'>
-  readonly records: Pick<Records, 'all' | 'pinned' | 'held'>
+  readonly records: Pick<Records, 'all'>
+  readonly tracker: Pick<Tracker, 'counts'>
   readonly sizes: Pick<Sizes, 'stated'>
   readonly informer: Pick<Informer, 'refresh' | 'reportSection'>
   readonly kubo: Pick<Kubo, 'unpins'>
@@ -80,12 +82,12 @@ export class PinnedSpace {
 
   onCollected({ keptBlocks, hasLeftGarbage }: EndedCollection): void {
     if (hasLeftGarbage) return
-    const { records, onChange } = this.#parts
-    const { held } = records
+    const { tracker, onChange } = this.#parts
+    const { pinned, held = { bytes: 0, unsized: 0 } } = tracker.counts()
     const repoBytes = this.#contentBytes
     const bytes = held.unsized > 0 ? 0 : repoBytes - held.bytes - keptBlocks * blockBytesMax
     // Copies that wait for their removal were not collected.
-    this.#collected = { ...this.#now, copies: records.pinned, bytes, repoBytes }
+    this.#collected = { ...this.#now, copies: pinned, bytes, repoBytes }
     onChange()
   }
 
@@ -95,8 +97,8 @@ export class PinnedSpace {
   }
 
   get #now(): Omit<Finding, 'bytes'> {
-    const { records, wantedCopies, kubo, clock } = this.#parts
-    return { copies: Math.min(records.pinned, wantedCopies()), unpins: kubo.unpins, atMs: clock.monotonicMs() }
+    const { tracker, wantedCopies, kubo, clock } = this.#parts
+    return { copies: Math.min(tracker.counts().pinned, wantedCopies()), unpins: kubo.unpins, atMs: clock.monotonicMs() }
   }
 
   /** What is left of a finding after the copies that have gone since. */

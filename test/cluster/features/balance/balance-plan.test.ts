@@ -140,6 +140,8 @@ test('a large disk that has every pin, and a full one that is alone in its regio
 
   const besideLarge = [diskOf(0, 80_000), diskOf(1, 20_000), diskOf(2, 100_000, 1_000_000)]
   assert.deepEqual(kept(besideLarge, 'aaa', [...times(8, [0, 2]), ...times(2, [1, 2])]), [0, 1].map(idOf))
+  const withGarbageOnly = [diskOf(0, 80_000), diskOf(1, 20_000), diskOf(2, 80_000, 1_000_000)]
+  assert.deepEqual(kept(withGarbageOnly, 'aaa', times(8, [0, 2])), [0, 1].map(idOf))
   const inRegions = [diskOf(0, 60_000, 62_000), diskOf(1, 50_000), diskOf(2, 10_000)]
   assert.deepEqual(kept(inRegions, 'abb', [...times(5, [0, 1]), [0, 2]]), [1, 2].map(idOf))
   const ordinary = [diskOf(0, 80_000), diskOf(1, 80_000), diskOf(2, 0)]
