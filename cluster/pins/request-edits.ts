@@ -11,6 +11,7 @@ import type { PinCall, UnpinCall } from '../../src/api/core.ts'
 import { underPrefix } from '../../src/api/customers.ts'
 import { ClusterError, invalid, refused } from '../../src/errors.ts'
 import {
+  isServiceRequestOf,
   isStaged,
   isVersion,
   ownRequests,
@@ -90,8 +91,8 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null
   const kept = { ...slot, ...(old?.choice && { choice: old.choice }) }
   const request = { ...asked(call, old, context), ...kept, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
-  const requests = [...others, request]
-  if (request.key !== '') requireRoom(request, { old, others, prefix: scope?.prefix ?? context.prefixOf(request.name) })
+  const prefix = scope?.prefix ?? context.prefixOf(request.name)
+  const requests = [...(request.key === '' ? others : withRoomFor(request, { old, others, prefix })), request]
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
   if (before !== undefined && before.type !== 'pin')
     throw refused('cannot repin CID with different tracking method, clear state with pin rm to proceed')
@@ -386,28 +387,71 @@ function requireUnchanged(
   throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
 }
 
+interface Room {
+  /** The request that the new one replaces. */
+  readonly old: PinRequest | undefined
+  readonly others: readonly PinRequest[]
+  /** Of the owner of the new request. */
+  readonly prefix: string | undefined
+}
+
 /** @throws ClusterError `refused` if the pin cannot take `request` beside the others */
-export function requireRoom(
-  request: PinRequest,
-  {
-    old,
-    others,
-    prefix
-  }: { readonly old: PinRequest | undefined; readonly others: readonly PinRequest[]; readonly prefix: string | undefined }
-): void {
+export function requireRoom(request: PinRequest, room: Room): void {
+  const lack = lackOfRoom(request, room)
+  if (lack !== undefined) throw refused(lack)
+}
+
+/**
+ * A job that repeats its call at the pinning service would fill its owner's share of the pin. The oldest of the repeated requests then make
+ * way. Not before, because a client may hold each id for another user, and remove them one by one.
+ *
+ * @returns the other requests that stay
+ * @throws ClusterError as {@link requireRoom}
+ */
+function withRoomFor(request: PinRequest, room: Room): readonly PinRequest[] {
+  const lack = lackOfRoom(request, room)
+  if (lack === undefined) return room.others
+  const dropped = new Set<PinRequest>()
+  // The pin does not grow, so it stays within every limit that it has kept so far.
+  let bytes = requestBytes(request) - (room.old ? requestBytes(room.old) : 0)
+  for (const repeated of repeatedAmong(ownersRequests(request, room), request)) {
+    if (bytes <= 0) break
+    dropped.add(repeated)
+    bytes -= requestBytes(repeated)
+  }
+  const others = room.others.filter(one => !dropped.has(one))
+  if (bytes > 0) requireRoom(request, { ...room, others })
+  return others
+}
+
+/** The requests of the pinning service that a later one asks for again, with the same options but its origins. The oldest come first. */
+function repeatedAmong(own: readonly PinRequest[], added: PinRequest): readonly PinRequest[] {
+  const newestFirst = [added, ...own.toSorted((one, other) => other.created - one.created)]
+  const asked = new Set<string>()
+  const isRepeated = (request: PinRequest): boolean => {
+    const { user, name, meta, replicationMin, replicationMax, expireAt, choice } = request
+    const options = JSON.stringify([user, name, Object.entries(meta).sort(), replicationMin, replicationMax, expireAt, choice])
+    return asked.size === asked.add(options).size
+  }
+  return newestFirst.filter(request => isServiceRequestOf(request, request.user) && isRepeated(request)).reverse()
+}
+
+function ownersRequests({ user }: PinRequest, { others, prefix }: Room): readonly PinRequest[] {
+  return prefix === undefined ? others.filter(one => one.user === user) : ownRequests(others, prefix)
+}
+
+/** Why the pin cannot take `request`; `undefined` if it can. */
+function lackOfRoom(request: PinRequest, room: Room): string | undefined {
   const bytes = requestBytes(request)
-  if (old !== undefined && bytes <= requestBytes(old)) return
+  if (room.old !== undefined && bytes <= requestBytes(room.old)) return undefined
   const bytesOf = (requests: readonly PinRequest[]) => requests.reduce((sum, one) => sum + (one.key === '' ? 0 : requestBytes(one)), bytes)
-  const own = prefix === undefined ? others.filter(({ user }) => user === request.user) : ownRequests(others, prefix)
+  const own = ownersRequests(request, room)
   const ownBytes = bytesOf(own)
   if (ownBytes > ownerBytesMax)
-    throw refused(
-      `${own.length + 1} requests of yours want this CID, and more than ${ownerBytesMax >> 10} KiB of them cannot be kept: remove some first`
-    )
-  const total = bytesOf(others)
-  if (total > pinBytesMax) throw refused('so many owners want this CID that no further request can be kept')
+    return `${own.length + 1} requests of yours want this CID, and more than ${ownerBytesMax >> 10} KiB of them cannot be kept: remove some first`
+  const total = bytesOf(room.others)
+  if (total > pinBytesMax) return 'so many owners want this CID that no further request can be kept'
   if (total > largeBytesMax && ownBytes > smallBytes)
-    throw refused(
-      `so many owners want this CID that your requests for it can have only ${smallBytes} bytes: shorten the name or the metadata`
-    )
+    return `so many owners want this CID that your requests for it can have only ${smallBytes} bytes: shorten the name or the metadata`
+  return undefined
 }

@@ -211,10 +211,27 @@ test('each request expires by itself', () => {
   assert.equal(shareOf(pin, 'a/', 2_000), undefined)
 })
 
+test('at the limit, the oldest of the requests that a job has repeated make way, and no other', () => {
+  const metadata = { m: 'x'.repeat(20_000) }
+  const add = (pin: Pin | undefined, key: string, call: PinCall = {}) =>
+    after(pin, { scope: a, name: 'hourly', metadata, service: { key, user: 'a' }, ...call })
+  const keysOf = (pin: Pin) => requestsOf(pin).map(({ key }) => key)
+  let pin = add(add(undefined, 'of-b', { scope: b }), 'of-b-again', { scope: b })
+  pin = add(add(add(pin, 'named', { name: 'once' }), 'copies', copies(3)), 'meta', { metadata: { ...metadata, run: '1' } })
+  const others = keysOf(pin)
+  const runs = Array.from({ length: 40 }, (_, run) => `run-${run + 10}`)
+  for (const [at, key] of runs.entries()) {
+    pin = add(pin, key)
+    assert.deepEqual(keysOf(pin), [...others, ...runs.slice(0, at + 1).slice(-10)])
+  }
+  assert.deepEqual(keysOf(add(pin, 'another', { name: 'other' })), [...others, ...runs.slice(-9), 'another'])
+})
+
 test('a thousand owners share a CID that two others have filled as far as they can', () => {
   let pin = old
   for (const scope of [a, b]) {
-    const add = (at: number) => after(pin, { scope, metadata: { m: 'x'.repeat(20_000) }, service: { key: `${scope.name}${at}`, user: '' } })
+    const add = (at: number) =>
+      after(pin, { scope, metadata: { [at]: 'x'.repeat(20_000) }, service: { key: `${scope.name}${at}`, user: '' } })
     for (let at = 0; at < 13; at++) pin = add(at)
     assert.throws(() => add(13), /14 requests of yours want this CID/)
   }

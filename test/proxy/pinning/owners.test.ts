@@ -191,8 +191,18 @@ test('a pin holds some hundred requests; the next one is refused with the reason
   await using service = await TestService.open(cluster)
   const meta = { long: 'x'.repeat(30_000) }
   const statuses: number[] = []
-  for (let at = 0; at < 10; at++) statuses.push((await service.add({ cid, meta })).status)
+  for (let at = 0; at < 10; at++) statuses.push((await service.add({ cid, meta, name: `${at}` })).status)
   assert.deepEqual([new Set(statuses.slice(0, 8)), statuses[9]], [new Set([202]), 422])
+})
+
+test('a job that repeats its request goes on working, and its latest ids answer', async () => {
+  const cluster = await testCluster()
+  await using service = await TestService.open(cluster)
+  const ids: string[] = []
+  for (let run = 0; run < 12; run++) ids.push((await service.add({ cid, meta: { long: 'x'.repeat(30_000) } })).body.requestid)
+  const statuses = await Array.fromAsync(ids, async id => (await service.get(id)).status)
+  assert.deepEqual(statuses, [...Array(4).fill(404), ...Array(8).fill(200)])
+  assert.deepEqual(await Array.fromAsync(cluster.trash()), [])
 })
 
 test('faults of the cluster have a status that says whether to ask again', async () => {
