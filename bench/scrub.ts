@@ -110,7 +110,7 @@ async function measure(name: string): Promise<void> {
     return ((await health()).inspectionAgeMs ?? hourMs) <= Date.now() - before.ms
   }
   const scrubTime = await timed(async () => {
-    await Array.fromAsync(client.recoverAll())
+    await Array.fromAsync(client.recoverAll({ scrub: 'full' }))
     while (!(await hasEnded())) await sleep(100)
   })
   assert.equal((await health()).pinned, roots.length)

@@ -126,7 +126,7 @@ async function* scrub(cluster: StoredCluster): Rows {
   await using client = cluster.client(number)
   const startMs = Date.now()
   const pass = async () => {
-    await Array.fromAsync(client.recoverAll({ local: true }))
+    await Array.fromAsync(client.recoverAll({ local: true, scrub: 'full' }))
     await cluster.until(async () => {
       const { inspectionAgeMs, scrubbing } = (await cluster.health(number)) ?? {}
       return (inspectionAgeMs != null && inspectionAgeMs <= Date.now() - startMs) || `${scrubbing?.pins} scrubbed`

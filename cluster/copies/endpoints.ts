@@ -149,8 +149,10 @@ export const listShortage = endpoint('copies/shortage', {
 /** How long a caller waits for the scrub of one pin. That of a large pin continues afterwards. */
 export const recoverWaitMs = 60_000
 
-/** Recovers one pin, or all for `null`. */
+/** Recovers one pin. `null` retries all that has failed, and scrubs all pins at full speed. */
 export const recoverCopy = endpoint('pins/recover', { request: binaryCid.nullable(), response: empty, timeoutMs: recoverWaitMs + 5_000 })
+/** Retries all that has failed. `true` also asks for a throttled scrub. 0.7.0 does not serve it. */
+export const retryFailed = endpoint('pins/retry', { request: z.boolean(), response: empty, timeoutMs: 10_000 })
 export const cancelFetch = endpoint('pins/cancel', { request: binaryCid, response: empty, timeoutMs: 5_000 })
 /** Tells a former holder that another member has made the copy which kept failing there with this error. */
 export const copyReplaced = endpoint('copies/replaced', { request: z.string(), response: empty, timeoutMs: 5_000 })

@@ -1,5 +1,6 @@
 /** Has the holders of a pin scrub and repair their copies, or stop fetching it. A holder that does not answer shows as such in the status. */
-import { ClusterError } from '../../src/errors.ts'
+import type { CoreApi } from '../../src/api/core.ts'
+import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PinStatus } from '../../src/types.ts'
 import type { Endpoint } from '../net/endpoint.ts'
@@ -8,13 +9,13 @@ import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import { operationStatuses } from './copy.ts'
-import { cancelFetch, recoverCopy, recoverWaitMs } from './endpoints.ts'
+import { cancelFetch, recoverCopy, recoverWaitMs, retryFailed } from './endpoints.ts'
 import type { PinStatuses } from './status.ts'
 
 export interface PinRecoveryParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
-  readonly tracker: Pick<Tracker, 'recover' | 'scrubAll' | 'cancel'>
+  readonly tracker: Pick<Tracker, 'recover' | 'scrubAll' | 'scrubInBackground' | 'cancel'>
   readonly statuses: Pick<PinStatuses, 'one' | 'many'>
   readonly members: () => readonly PeerId[]
 }
@@ -44,6 +45,11 @@ export class PinRecovery {
       }
       return null
     })
+    retryFailed.serve(rpc, async scrubs => {
+      if (scrubs) tracker.scrubInBackground()
+      await tracker.recover()
+      return null
+    })
     cancelFetch.serve(rpc, cid => {
       tracker.cancel(cid)
       return null
@@ -56,9 +62,16 @@ export class PinRecovery {
   }
 
   /** @returns the pins that are not pinned everywhere yet, or have failed */
-  async *all({ local, signal }: RecoveryOptions = {}): AsyncIterable<PinStatus> {
+  async *all({ local, scrub = 'background', signal }: Parameters<CoreApi['recoverAll']>[0] = {}): AsyncIterable<PinStatus> {
     const { rpc, statuses } = this.#parts
-    await Promise.all(this.#peers(local).map(peer => recoverCopy.callOr(rpc, peer, null, { signal, fallback: () => null })))
+    const atFullSpeed = (peer: PeerId) => recoverCopy.callOr(rpc, peer, null, { signal, fallback: () => null })
+    const recover = (peer: PeerId): Promise<null> => {
+      if (scrub === 'full') return atFullSpeed(peer)
+      // COMPAT(0.7.0): its peers retry only together with a scrub. A peer that is still starting serves neither call.
+      const fallback = (error: unknown) => (isFault(error, 'not_ready') ? atFullSpeed(peer) : null)
+      return retryFailed.callOr(rpc, peer, scrub === 'background', { signal, fallback })
+    }
+    await Promise.all(this.#peers(local).map(recover))
     yield* statuses.many({ filter: [...operationStatuses, 'unexpectedly_unpinned'], local, signal })
   }
 

@@ -115,6 +115,8 @@ export interface Tracker extends AsyncDisposable {
   recover(options?: { cid?: Cid; hasMissedChanges?: boolean }): Promise<number>
   /** Checks the blocks of all pins now, without throttling, and repairs damaged ones. Returns at once. */
   scrubAll(): void
+  /** The same with throttling, and harmless to repeat: see `ScrubPasses.requestThrottled`. */
+  scrubInBackground(): void
 
   /** Hint: whether Kubo should skip announcing `cid` to the network when it pins it next. */
   skipProvide(cid: Cid, isSkipped: boolean): void

@@ -601,6 +601,10 @@ export class KuboTracker implements Tracker {
     this.#scrubber.requestPass()
   }
 
+  scrubInBackground(): void {
+    this.#scrubber.passes.requestThrottled()
+  }
+
   isUnchecked(cid: Cid): boolean {
     return this.#scrubber.isUnchecked(cid)
   }

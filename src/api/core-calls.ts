@@ -133,7 +133,17 @@ export const coreCalls: Declarations<CoreApi> = {
     doc: doc('repairs all pins', { id: 'recover_all' }),
     right: 'pin',
     customers: 'filtered',
-    options: { local: param.local },
+    options: {
+      local: param.local,
+      scrub: param.oneOf(
+        'scrub',
+        ['background', 'full', 'none'],
+        doc('how all blocks are checked: in the `background`, at `full` speed, or not at all with `none`', {
+          absent: '`background`',
+          isOurs: true
+        })
+      )
+    },
     yields: pinStatusJson,
     client: { isRecent: false }
   },

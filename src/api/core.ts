@@ -201,10 +201,14 @@ export interface CoreApi {
   cancel(cid: Cid, options?: { local?: boolean | undefined } & Abortable): Promise<PinStatus>
 
   /**
-   * Has every peer retry what failed, and scrub all its pins without the usual throttling. Returns at once, with the pins that are known to
-   * be incomplete.
+   * Has every peer retry what failed, and scrub all its pins. Returns at once, with the pins that are known to be incomplete.
+   *
+   * @param options.scrub `background`, the default, keeps the usual throttling. It starts no scrub while one runs, or for a day after the
+   * end of one that it has started. `full` scrubs at full speed, and `none` only retries. A peer of 0.7.0 always scrubs at full speed
    */
-  recoverAll(options?: { local?: boolean | undefined } & Abortable): AsyncIterable<PinStatus>
+  recoverAll(
+    options?: { local?: boolean | undefined; scrub?: 'background' | 'full' | 'none' | undefined } & Abortable
+  ): AsyncIterable<PinStatus>
 
   /**
    * The latest decisions and observations of the peers, the oldest first. Each peer keeps its latest 5,000 events; peers that do not answer

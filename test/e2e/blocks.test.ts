@@ -64,6 +64,6 @@ test('asked to recover everything, each peer finds what it lacks by itself', asy
   const lost = fileOf(leaves[5] as Cid)
   await unlink(lost)
   await using client = cluster.client(0)
-  await collect(client.recoverAll())
+  await collect(client.recoverAll({ scrub: 'full' }))
   await until('the block to be back', () => exists(lost))
 })

@@ -29,7 +29,7 @@ test('copies leave a Kubo whose folder of blocks is gone, and it stays in health
   await rename(blocks, `${blocks}.unmounted`)
   const awaited = await pinThere()
   assert.deepEqual(await world.holders(awaited), [0, 1])
-  await collect(client.recoverAll())
+  await collect(client.recoverAll({ scrub: 'full' }))
   for (const cid of old) await until('the copy has moved', async () => (await world.holders(cid)).join() === '0,1', 90_000)
   await world.kill(2)
   await world.start(2)
@@ -60,7 +60,7 @@ test('a chosen peer whose Kubo cannot write gets a stand-in for an old and a new
   await rename(blocks, `${blocks}.unmounted`)
   const awaited = await pinNew()
   assert.deepEqual(await world.holders(awaited), [0, 1])
-  await collect(client.recoverAll())
+  await collect(client.recoverAll({ scrub: 'full' }))
   await until('the old pin has a stand-in', async () => (await world.holders(old)).includes(1), 90_000)
   assert.deepEqual((await client.allocation(old)).allocations, [...chosen, await world.idOf(1)])
 

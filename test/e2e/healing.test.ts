@@ -66,7 +66,7 @@ test(`one scrub heals 100 blocks of which one good copy is left, and each peer c
   for (const [number, cids] of damaged.entries())
     for (const cid of cids) await damageBlock(world.kubo(number), cid, random.pick(damages), random.below(100) / 100)
 
-  await Array.fromAsync(client().recoverAll())
+  await Array.fromAsync(client().recoverAll({ scrub: 'full' }))
 
   await untilHealed([...chosen])
   await assertWhole()
@@ -92,7 +92,7 @@ test('a block that is bad everywhere is reported with its pins and the way on, a
   const [first, second, unharmed] = pins.map(({ root }) => root) as [Cid, Cid, Cid]
   for (const [number, damage] of damages.entries()) await damageBlock(world.kubo(number), leaf, damage)
 
-  await Array.fromAsync(client().recoverAll())
+  await Array.fromAsync(client().recoverAll({ scrub: 'full' }))
 
   const isAdvice = (problem: string) => [first, second, 'flotilla backup restore'].every(part => problem.includes(part))
   await until('health names both pins', async () => (await client().overview()).problems.some(isAdvice), limitMs)

@@ -52,7 +52,7 @@ test('each state begins with its headline, has one entry for its cause, and fits
 
   await world.source.kill()
   for (const kubo of world.kubos) await damageBlock(kubo, cid, 'flip')
-  await collect(client.recoverAll())
+  await collect(client.recoverAll({ scrub: 'full' }))
   for (const command of ['status', 'health'])
     await screen(command, new RegExp(`^1 pin cannot be read now[^!]*! 1 pin is lost.*${cid}[^!~]*$`))
 })

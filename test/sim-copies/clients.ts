@@ -67,7 +67,7 @@ export class Clients {
   /** As `flotilla pin recover`. */
   async recoverAll(): Promise<void> {
     this.#world.note('call: recover all')
-    await this.untilDone(peer => Array.fromAsync(peer.recoverAll()))
+    await this.untilDone(peer => Array.fromAsync(peer.recoverAll({ scrub: 'full' })))
   }
 
   async emptyTrash(): Promise<void> {

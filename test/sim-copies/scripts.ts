@@ -210,5 +210,5 @@ function requirePin(world: World, cid: Block['cid'], reason: string): void {
 
 /** As `flotilla pin recover`, which starts a sweep. */
 function sweep(peer: Peer): Promise<unknown> {
-  return Array.fromAsync(peer.recoverAll({ local: true }))
+  return Array.fromAsync(peer.recoverAll({ local: true, scrub: 'full' }))
 }

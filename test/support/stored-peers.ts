@@ -134,7 +134,7 @@ export class StoredPeers implements AsyncDisposable {
   /** Has a peer compare its Kubo with its pins. */
   async sweep(number: number): Promise<void> {
     const api = this.peer(number)
-    await collect(api.recoverAll({ local: true }))
+    await collect(api.recoverAll({ local: true, scrub: 'full' }))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -33,7 +33,7 @@ export async function recoverPins(args: readonly string[], options: CommonOption
   if (input.count > 0)
     return await forEachItem(input, { call: cid => withUnpinnedHint(client, client.recover(cid), input), show, json: options.json })
   let count = 0
-  for await (const status of client.recoverAll()) show(status, count++)
+  for await (const status of client.recoverAll({ scrub: 'full' })) show(status, count++)
   if (options.json) return
   if (count > 0) printLine()
   printLine('Every peer now checks all of its pins. "flotilla status" shows when they were last checked, and how many failed.')

@@ -39,6 +39,8 @@ const progressSchema = z.object({
   pass: z.number(),
   isRunning: z.boolean(),
   startMs: z.number(),
+  /** Whether `requestThrottled` has started the latest pass. */
+  wasAskedFor: z.boolean().optional(),
   /** The last pin of the last group that was checked. */
   cursor: z.string().transform(parseCid).nullable(),
   pins: z.number(),
@@ -54,6 +56,8 @@ const nothingRead = { cursor: null, pins: 0, bytes: 0, marks: 0 } as const
 const groupPins = { usual: 128, max: 256 } as const
 /** A changed interval applies within this time. */
 const intervalPollMs = 60_000
+/** After a throttled pass that was asked for, further requests for one are ignored for this long. */
+const askedRestMs = 86_400_000
 
 export class ScrubPasses {
   readonly #parts: ScrubPassesParts
@@ -67,6 +71,7 @@ export class ScrubPasses {
   #isRequested = false
   /** Whether this pass was requested, and so runs without rests. */
   #isUnthrottled = false
+  #isAskedFor = false
 
   constructor(parts: ScrubPassesParts) {
     this.#parts = parts
@@ -92,6 +97,18 @@ export class ScrubPasses {
     if (!this.isRequested) this.restart()
   }
 
+  /**
+   * Starts a throttled pass before it is due. Jobs ask for this every few minutes, so it does nothing while a pass runs, and for a day after
+   * the end of a pass that it has started.
+   */
+  requestThrottled(): void {
+    const { isRunning, wasAskedFor, last } = this.#progress
+    const isResting = wasAskedFor === true && last !== null && Math.abs(this.#parts.clock.wallMs() - last.endMs) < askedRestMs
+    if (isRunning || isResting) return
+    this.#isAskedFor = true
+    this.#parts.checks.wake()
+  }
+
   /** Starts a pass at once that runs without rests, and trusts nothing that was read before. */
   restart(): void {
     this.#isRequested = true
@@ -112,7 +129,7 @@ export class ScrubPasses {
   #dueInMs(): number {
     const { clock, scrubIntervalMs } = this.#parts
     const { isRunning, last } = this.#progress
-    if (isRunning || last === null || this.#isRequested || this.#mayHaveOldMarks) return 0
+    if (isRunning || last === null || this.#isRequested || this.#isAskedFor || this.#mayHaveOldMarks) return 0
     // A start far in the future comes from a clock that was wrong, and must not hold off the next pass.
     return Math.min(intervalPollMs, scrubIntervalMs() - Math.abs(clock.wallMs() - last.startMs))
   }
@@ -139,14 +156,20 @@ export class ScrubPasses {
     const stored = await this.#parts.store.get(progressKey)
     if (stored !== undefined) this.#progress = progressSchema.parse(JSON.parse(Buffer.from(stored).toString()))
     this.#isLoaded = true
+    // A request right after the start could not be judged yet.
+    if (!this.#isAskedFor) return
+    this.#isAskedFor = false
+    this.requestThrottled()
   }
 
   async #beginPass(): Promise<void> {
     this.#isUnthrottled = this.#isRequested
     this.#isRequested = false
+    const wasAskedFor = this.#isAskedFor
+    this.#isAskedFor = false
     this.#mayHaveOldMarks = this.#progress.isRunning
     this.#parts.onStart()
-    await this.#save({ ...nothingRead, pass: this.#progress.pass + 1, isRunning: true, startMs: this.#parts.clock.wallMs() })
+    await this.#save({ ...nothingRead, pass: this.#progress.pass + 1, isRunning: true, startMs: this.#parts.clock.wallMs(), wasAskedFor })
   }
 
   async #endPass(): Promise<void> {

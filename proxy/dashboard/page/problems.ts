@@ -145,6 +145,6 @@ async function collectGarbage({ name }: Member): Promise<void> {
 async function recoverAll(): Promise<void> {
   toast('Every peer tries its failed pins again.')
   await tryChange(async () => {
-    for await (const _ of live.client.recoverAll());
+    for await (const _ of live.client.recoverAll({ scrub: 'none' }));
   })
 }

@@ -108,6 +108,29 @@ test('within one pin, a pass works a tenth of the time, shows its progress, and 
   assert.equal(world.scrubber.ageMs, world.clock.monotonicMs())
 })
 
+test('a job that keeps asking for a throttled pass gets one, and the next a day after its end, also across restarts', async () => {
+  const dags = new Dags()
+  await using world = await scrubbing(dags, [dags.tree(10, 2)])
+  world.intervalMs = 30 * 24 * hourMs
+  await world.untilEnd()
+  const roundsOfPass = world.rounds.splice(0).length
+  const askFor = async (times: number, everyMs: number) => {
+    for (let call = 0; call < times; call++) {
+      world.scrubber.passes.requestThrottled()
+      await world.clock.advance(everyMs)
+    }
+  }
+  await world.clock.advance(60_000)
+  await askFor(5, 1_000)
+  assert.deepEqual([world.rounds.length, roundsOfPass > 1], [1, true], 'it rests after its first round')
+  await askFor(100, 5_000)
+  await world.restart()
+  await askFor(23, hourMs)
+  assert.equal(world.rounds.length, roundsOfPass)
+  await askFor(3, hourMs)
+  assert.equal(world.rounds.length, 2 * roundsOfPass)
+})
+
 test('small pins are read together, not again after a restart, and in the same batches after an unpin', async () => {
   const dags = new Dags()
   const roots = times(1_000, () => dags.leaf())
