@@ -33,7 +33,10 @@ export async function giveUpCopiesOf(peer: PeerId, parts: GivenUpParts, options:
   for await (const pins of batches(doubtful, queryPinsMax)) {
     options.signal?.throwIfAborted()
     const counts = await countCopies(parts, { members, peers: await snapshot.about(pins) }, pins, options)
-    const withoutCopy = counts.filter(count => kindOf(count) === 'unreachable' || kindOf(count) === 'arriving')
+    const lacking = counts.filter(count => kindOf(count) === 'unreachable' || kindOf(count) === 'arriving')
+    // A pin that was removed during the count has no copy either.
+    const latest = await Promise.all(lacking.map(({ pin }) => pinset.get(pin.cid)))
+    const withoutCopy = lacking.filter((_, at) => latest[at] !== undefined)
     for (const count of withoutCopy)
       if (count.arrival === 'arrived' && (isLostEverywhere(count) || holds(peer, count.pin))) tally.add(count.pin.cid)
 

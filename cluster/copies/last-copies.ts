@@ -5,6 +5,8 @@
  * The Kubos are asked about every pin that the peer may have, whatever the records of the other holders say. Those are the pins of which it
  * is a holder, and its other copies, such as those that have just moved away. If it does not answer, its other copies are unknown, so the
  * pins are added whose holders lack theirs.
+ *
+ * Pins change during the check, and the Kubos follow at once. So a pin counts only if it is still the same after they have answered.
  */
 
 import { requestedFactors } from '../../src/pin-requests.ts'
@@ -32,6 +34,9 @@ export interface LastCopiesParts {
   readonly others: () => readonly PeerId[]
   /** Whether `peer`, which does not answer, may have a copy of the pin. */
   readonly mayHave: (peer: PeerId, pin: Pin) => boolean
+  /** Whether the pin was added while no member could reach `peer`. */
+  readonly wasAway: (peer: PeerId, cid: Cid) => boolean
+  readonly readBarrier: (options: Abortable) => Promise<void>
 }
 
 export interface LastCopies {
@@ -53,35 +58,70 @@ export interface LastCopiesOptions extends Abortable {
   readonly successor?: PeerId
   /** How many of the pins are named. Default: a few, for a message. */
   readonly namedMax?: number
+  /** Looks only at these pins. */
+  readonly only?: readonly Cid[]
 }
 
 /** CIDs that one check remembers. If more pins move meanwhile, it reads all. */
 const movedMax = 100_000
 
+/** A pin that has changed during this many checks counts as it was at the last one. */
+const checksMax = 3
+
 export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options: LastCopiesOptions): Promise<LastCopies> {
+  const { pinset, readBarrier } = parts
+  const { isHeld, only, signal } = options
   const named: Cid[] = []
   let count = 0
   let isKnown = true
-  // Any member may have received the upload of a pin that has arrived, and that none of its holders confirms.
-  const mayHaveReceived = (pin: Pin): boolean => !options.isHeld && !holds(peer, pin) && parts.arrivals.of(pin) === 'arrived'
-  // A successor has no last report of the peer, which would name the dead pins. Without the leader's verdict, each would keep the peer.
-  const isDead = (pin: Pin): boolean => options.successor !== undefined && parts.arrivals.of(pin) === 'never'
-  for await (const batch of batches(options.isHeld ? heldPins(parts.pinset) : exposedPins(peer, parts, options), findMax)) {
-    options.signal?.throwIfAborted()
-    // A meta-pin only refers to other pins and has no content.
-    const pins = batch.filter(pin => pin.type !== 'meta-pin' && !isDead(pin))
-    const atRisk = await withTooFewCopies(pins, parts, options)
-    if (atRisk.length === 0) continue
-    const findings = await parts.verifier.find(peer, atRisk, { signal: options.signal })
-    isKnown &&= findings !== undefined
-    // The peer need not be a holder: it may still have a copy that the new holders have not fetched yet.
-    const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : parts.mayHave(peer, pin) || mayHaveReceived(pin)))
-    const lacked = atRisk.filter((_, at) => findings?.[at] === 'no')
-    if (!options.isHeld) last.push(...(await withLastOldVersion(peer, lacked, parts, options)))
-    count += last.length
-    named.push(...last.slice(0, (options.namedMax ?? namedMax) - named.length).map(({ cid }) => cid))
+  const pins = isHeld ? heldPins(pinset) : only ? pinsOf(pinset, only) : exposedPins(peer, parts, options)
+  for await (const batch of batches(pins, findMax)) {
+    for (let open: readonly Pin[] = batch, checks = 1; open.length > 0; checks++) {
+      signal?.throwIfAborted()
+      const found = await lastAmong(peer, open, parts, options)
+      isKnown &&= found.isKnown
+      if (found.last.length === 0) break
+      // Another member may have applied a removal, and dropped its copy, before this peer has heard of it.
+      await readBarrier({ signal })
+      const latest = await Promise.all(found.last.map(pin => (isHeld ? ifStillWanted(pinset, pin) : pinset.get(pin.cid))))
+      const isChanged = (pin: Pin, at: number): boolean => checks < checksMax && pin.version !== found.last[at]?.version
+      const last = latest.flatMap((pin, at) => (pin && !isChanged(pin, at) ? [pin.cid] : []))
+      open = latest.flatMap((pin, at) => (pin && isChanged(pin, at) ? [pin] : []))
+      count += last.length
+      named.push(...last.slice(0, (options.namedMax ?? namedMax) - named.length))
+    }
   }
   return { count, named, isKnown }
+}
+
+/** Those of `given` that depend on `peer`, by what the Kubos say now. */
+async function lastAmong(
+  peer: PeerId,
+  given: readonly Pin[],
+  parts: LastCopiesParts,
+  options: LastCopiesOptions
+): Promise<{ readonly last: readonly Pin[]; readonly isKnown: boolean }> {
+  // Any member may have received the upload of a pin that has arrived, and that none of its holders confirms.
+  const mayHaveReceived = (pin: Pin): boolean => !options.isHeld && !holds(peer, pin) && parts.arrivals.of(pin) === 'arrived'
+  const mayHave = (pin: Pin): boolean => !parts.wasAway(peer, pin.cid) && (parts.mayHave(peer, pin) || mayHaveReceived(pin))
+  // A successor has no last report of the peer, which would name the dead pins. Without the leader's verdict, each would keep the peer.
+  const isDead = (pin: Pin): boolean => options.successor !== undefined && parts.arrivals.of(pin) === 'never'
+  // A meta-pin only refers to other pins and has no content.
+  const pins = given.filter(pin => pin.type !== 'meta-pin' && !isDead(pin))
+  const atRisk = await withTooFewCopies(pins, parts, options)
+  if (atRisk.length === 0) return { last: [], isKnown: true }
+  const findings = await parts.verifier.find(peer, atRisk, { signal: options.signal })
+  // The peer need not be a holder: it may still have a copy that the new holders have not fetched yet.
+  const last = atRisk.filter((pin, at) => (findings ? findings[at] !== 'no' : mayHave(pin)))
+  const lacked = atRisk.filter((_, at) => findings?.[at] === 'no')
+  if (!options.isHeld) last.push(...(await withLastOldVersion(peer, lacked, parts, options)))
+  return { last, isKnown: findings !== undefined }
+}
+
+/** A removed pin, unless its hold has ended meanwhile. If it was restored, its content is needed all the more. */
+async function ifStillWanted(pinset: LastCopiesParts['pinset'], removed: Pin): Promise<Pin | undefined> {
+  const rows = await pinset.trash.held(removed.cid)
+  return rows.length > 0 || (await pinset.get(removed.cid)) !== undefined ? removed : undefined
 }
 
 /** The new versions among `pins` whose old version only `peer` keeps. */

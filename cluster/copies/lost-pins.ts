@@ -82,13 +82,15 @@ export class LostPins {
       return held.length === 0 ? [] : [view.read(peer, { pins: held, detail: 'lack' }, { signal })]
     })
     const peers = await Promise.all(reads)
-    for (const pin of pins) {
+    // The holders of a pin that was removed meanwhile have dropped their copies, and nothing is lost.
+    const latest = await Promise.all(pins.map(({ cid }) => pinset.get(cid)))
+    for (const [at, pin] of pins.entries()) {
       const holders = peers.filter(({ peer }) => holds(peer, pin))
       // A peer whose Kubo is down has not noticed its loss yet, but will then count the pin itself.
       const mayCountIt = ({ peer, isKnown, exceptions }: PeerCopies) =>
         peer < self && isKnown && exceptions.get(pin.cid)?.lack !== 'missing'
       // An unknown copy does not count: the content cannot be fetched from a peer that does not answer.
-      if (holders.some(copies => copies.statusOf(pin).status === 'pinned')) this.#nowhere.delete(pin.cid)
+      if (latest[at] === undefined || holders.some(copies => copies.statusOf(pin).status === 'pinned')) this.#nowhere.delete(pin.cid)
       else if (this.#nowhere.size < countedMax || this.#nowhere.has(pin.cid)) this.#nowhere.set(pin.cid, !holders.some(mayCountIt))
     }
   }

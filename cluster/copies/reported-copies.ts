@@ -90,6 +90,12 @@ export class ReportedCopies {
     return namesAsMissing(last.report, cid) || (this.#added.get(cid) ?? 0) > last.atMs + reportGapMs
   }
 
+  /** Whether the pin was added long enough after the beginning of an absence that has lasted for `awayMs`. It needs no report. */
+  wasAddedWithin(cid: Cid, awayMs: number): boolean {
+    const addedMs = this.#added.get(cid)
+    return addedMs !== undefined && addedMs > this.#parts.clock.monotonicMs() - awayMs + reportGapMs
+  }
+
   /** Whether `peer` may have a copy. It may have been replaced as a holder right after it had received an upload. */
   mayHave(peer: PeerId, pin: Pin): boolean {
     const wasHolder = holds(peer, pin) || this.#replaced.get(pin.cid)?.includes(peer) === true

@@ -7,7 +7,7 @@ import type { Consensus } from '../consensus/consensus.ts'
 import type { Majority } from '../health/problems/majority.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import { PinTally } from './cid-pages.ts'
+import { PinTally, pinsOf } from './cid-pages.ts'
 import { type CopyCount, type CopyCountParts, type CopyHolder, countCopies, groupCounter } from './copy-counts.ts'
 import { doubtfulPins } from './doubtful-pins.ts'
 import { queryPinsMax } from './endpoints.ts'
@@ -76,8 +76,10 @@ async function findUnreadable(stopped: readonly PeerId[], parts: StopPlanParts, 
     const mayBeOnStopped = uncertain.filter(pin => stopped.some((peer, at) => recorded[at]?.has(pin.cid) ?? holds(peer, pin)))
     const atStake = [...now.filter(isReadable).map(({ pin }) => pin), ...mayBeOnStopped]
     const afterwards = { members: remaining, peers: peers.filter(remains) }
-    for (const count of await countCopies(parts, afterwards, atStake, options))
-      if (count.wanted > 0 && !isReadable(count)) tally.add(count.pin.cid)
+    const counts = await countCopies(parts, afterwards, atStake, options)
+    const unreadable = counts.flatMap(count => (count.wanted > 0 && !isReadable(count) ? [count.pin.cid] : []))
+    // A pin that was removed during the count has no copy either.
+    for await (const { cid } of pinsOf(pinset, unreadable)) tally.add(cid)
     if (tally.count >= unreadableMax) break
   }
   return tally.summary

@@ -55,6 +55,8 @@ const vacatedAtOnce = 200
 const pollMs = 1_000
 /** For this long, other Kubos verify a copy by reading it before it counts. Reading all copies could take days. */
 const readingMs = 3_000
+/** If a peer that does not answer may have the only copy of up to this many pins, these are checked again a few times. */
+const arriving = { pinsMax: 1_000, checks: 3 } as const
 
 export class PeerRemoval {
   readonly #parts: PeerRemovalParts
@@ -178,7 +180,12 @@ export class PeerRemoval {
   async #awaitFetches(peer: PeerId, options: LastCopiesOptions & { readonly copies: 'one' | 'minimum' }): Promise<void> {
     const { lastCopies, clock } = this.#parts
     const { copies, signal } = options
-    let last = await lastCopies(peer, options)
+    let last = await lastCopies(peer, { ...options, namedMax: arriving.pinsMax })
+    // While applications pin, there are always a few pins that the others are just fetching.
+    for (let check = 0; check < arriving.checks && !last.isKnown && last.count > 0 && last.count === last.named.length; check++) {
+      await clock.sleep(pollMs, { signal })
+      last = await lastCopies(peer, { ...options, namedMax: arriving.pinsMax, only: last.named })
+    }
     if (last.count === 0) return
     if (!last.isKnown) refuseFor(peer, last, copies)
     await this.#vacate(peer, { signal })

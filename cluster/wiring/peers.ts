@@ -2,7 +2,7 @@
 
 import type { PeerId, PeerServices } from '../../src/types.ts'
 import type { SwarmGuard } from '../admission/swarm-guard.ts'
-import { type LastCopiesOptions, lastCopiesOf } from '../copies/last-copies.ts'
+import { type LastCopiesOptions, type LastCopiesParts, lastCopiesOf } from '../copies/last-copies.ts'
 import { LagDetector } from '../health/problems/lag.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
 import { Capabilities } from '../peers/capabilities.ts'
@@ -104,7 +104,14 @@ export function buildPeers(
     // An unreachable peer is not fetching anything.
     const others = () => members().filter(id => id !== peer && !gone.has(id) && (options.copies !== 'minimum' || roster.isAlive(id)))
     const { arrivals, view } = later.parts
-    return lastCopiesOf(peer, { pinset, view, verifier, others, arrivals, mayHave: (gone, pin) => reported.mayHave(gone, pin) }, options)
+    const parts: LastCopiesParts = {
+      ...{ pinset, view, verifier, others, arrivals },
+      mayHave: (gone, pin) => reported.mayHave(gone, pin),
+      // A member whose Kubo is down counts as absent too, and may have got the pin all the same.
+      wasAway: (gone, cid) => !isConnected(gone) && reported.wasAddedWithin(cid, absences.of(gone)),
+      readBarrier: barrier => consensus.readBarrier(barrier)
+    }
+    return lastCopiesOf(peer, parts, options)
   }
   const removal = new PeerRemoval({
     self,

@@ -52,6 +52,8 @@ export class Members implements AsyncDisposable {
   listsCopies = true
   /** Called just before a member is removed. */
   beforeRemoval: (() => Promise<unknown>) | undefined
+  /** Called when a Kubo has looked up a pin that its member's records lack, before it answers. */
+  afterLookup: (() => Promise<void>) | undefined
   readonly #tasks = new Tasks(logFailures(log))
 
   private constructor(peers: TestPeers) {
@@ -99,7 +101,13 @@ export class Members implements AsyncDisposable {
       rpc,
       tracker: { hasPin, verify: hasPin, isUnchecked: (): boolean => false },
       pinset,
-      kubo: { hasPin },
+      kubo: {
+        hasPin: async pin => {
+          const has = await hasPin(pin)
+          await this.afterLookup?.()
+          return has
+        }
+      },
       kuboId: () => id,
       isRecorded: async cid => kubo.has(cid)
     })
@@ -171,7 +179,9 @@ export class Members implements AsyncDisposable {
             verifier,
             others,
             arrivals: { of: () => 'unknown' },
-            mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid)
+            mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid),
+            wasAway: () => false,
+            readBarrier: barrier => consensus.readBarrier(barrier)
           },
           options
         )

@@ -4,6 +4,7 @@ import { Arrivals, type ArrivalsParts } from '../../../cluster/copies/arrivals.t
 import { countCopies, isLostEverywhere, kindOf } from '../../../cluster/copies/copy-counts.ts'
 import { giveUpCopiesOf } from '../../../cluster/copies/given-up.ts'
 import { ShortageCounter } from '../../../cluster/copies/shortage.ts'
+import { planStop } from '../../../cluster/copies/stop-plan.ts'
 import type { CopyErrorCode } from '../../../cluster/kubo/copy-errors.ts'
 import type { Cid, PeerId, Pin } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
@@ -180,6 +181,27 @@ test('a forced removal gives up the pins that only the peer had or may just have
   assert.deepEqual(await giveUpCopiesOf(c, world.partsOf(b), {}), { count: 2, named: [one, three] })
   for (const cid of [one, two, three]) world.failAt(a, cid)
   assert.deepEqual(await world.count(), { lost: [one, three].toSorted(), never: [two] })
+})
+
+test('a pin that is removed during the count is not given up, and keeps no member from being stopped', async () => {
+  const world = await new World(ids).start()
+  const removingParts = () => {
+    for (const cid of [one, two]) world.change(cid, { allocations: [c] })
+    const parts = world.partsOf(b)
+    const view: typeof parts.view = Object.assign(Object.create(null), {
+      recorded: (...call: Parameters<typeof parts.view.recorded>) => parts.view.recorded(...call),
+      async snapshot(...call: Parameters<typeof parts.view.snapshot>) {
+        const { peers, about } = await parts.view.snapshot(...call)
+        return { peers, about: (pins: readonly Pin[]) => about(pins).finally(() => world.change(two, null)) }
+      }
+    })
+    return { ...parts, view }
+  }
+  world.silent.add(c)
+  const consensus = { status: () => ({ isAvailable: false }) as never, readBarrier: async () => {} }
+  const majority = () => ({ without: () => ({ takesChanges: true, voters: 3, votersLeft: 2 }) })
+  assert.deepEqual((await planStop([c], { ...removingParts(), consensus, majority }, {})).named, [one])
+  assert.deepEqual(await giveUpCopiesOf(c, removingParts(), {}), { count: 1, named: [one] })
 })
 
 test('there is no new checkpoint while nothing changes', async () => {

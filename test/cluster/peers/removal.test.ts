@@ -121,6 +121,26 @@ test('a pin that no peer has does not keep a dead peer, and belongs to a living 
   assert.ok(!holders.includes(id))
 })
 
+test('a pin that is removed, or that arrives, while the Kubos are asked does not keep a dead peer', async () => {
+  for (const how of ['removed', 'arrives']) {
+    await using members = await Members.open()
+    const [first, second, third] = [members.get(1), members.get(2), members.get(3)]
+    await first.pins.pin(cid, { replicationMin: -1, replicationMax: -1 })
+    await third.peer.kill()
+    await until('a leader', () => members.peers.leader())
+    // The last of the two Kubos to be asked says no, and only then does the pin change.
+    let lookups = 0
+    members.afterLookup = async () => {
+      if (++lookups !== 2) return
+      if (how === 'removed') await second.pins.unpin(cid)
+      else second.kubo.add(cid)
+    }
+    await first.removal.remove(third.id)
+    assert.ok(lookups >= 2)
+    assert.equal(lookups === 2, how === 'removed', 'a removed pin is not waited for')
+  }
+})
+
 /** Three voters that hold nothing. */
 function voters({ connected, all = ['a', 'b', 'c'] }: { connected: readonly string[]; all?: readonly string[] }) {
   const done: string[] = []
