@@ -142,7 +142,6 @@ export class StoppedPeer implements AsyncDisposable {
         completeHolders: async () => [],
         requireState: () => {},
         prefixOf: () => undefined,
-        canBatch: () => false,
         // Denied pins are taken down once the peer runs.
         hooks: () => ({ denials: nothingDenied })
       },

@@ -68,7 +68,7 @@ const exceptionsQuery = z.object({
   statuses: z.array(z.string()).optional(),
   /** `lack` fills in that field. `size` does too, and also lists those of `pins` that are simply pinned. */
   detail: z.enum(['lack', 'size']).optional(),
-  /** Without `pins`: lists up to this many exceptions as `packed`, also failed copies that are not in memory. 0.5.0 ignores it. */
+  /** Without `pins`: lists up to this many exceptions as `packed`, also failed copies that are not in memory. */
   limit: z.number().optional()
 })
 
@@ -204,7 +204,7 @@ export const measureCopies = endpoint('copies/sizes', { request: pinsToFind, res
 /** The same, but for a large pin the size that it states is enough. */
 export const estimateCopies = endpoint('copies/stated-sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
 
-/** The same, but any pin is read only if it states no size. 0.5.0 does not serve it. */
+/** The same, but any pin is read only if it states no size. */
 export const statedSizes = endpoint('copies/root-sizes', { request: pinsToFind, response: measurements, timeoutMs: 5_000 })
 
 /** Those of the pins of which the peer has an intact copy by its records, holder or not. */
@@ -214,7 +214,7 @@ export const listRecorded = endpoint('copies/recorded', {
   timeoutMs: 5_000
 })
 
-/** One page of the CIDs that the peer's Kubo has by its records, holder or not, in the order of their bytes. 0.5.0 does not serve it. */
+/** One page of the CIDs that the peer's Kubo has by its records, holder or not, in the order of their bytes. */
 export const listCopies = endpoint('copies/all', {
   request: binaryCid.nullable(),
   response: tuple({ cids: z.array(binaryCid), next: binaryCid.nullable() }),
@@ -235,7 +235,7 @@ export const listKeptFor = endpoint('copies/old-versions', {
   timeoutMs: 30_000
 })
 
-/** Unlike {@link listManual}, it asks Kubo, because the records of manual pins are as old as the last sweep. 0.5.0 does not serve it. */
+/** Unlike {@link listManual}, it asks Kubo, because the records of manual pins are as old as the last sweep. */
 export const confirmManual = endpoint('copies/confirm-manual', { request: binaryCid, response: z.boolean(), timeoutMs: 2_000 })
 
 /**

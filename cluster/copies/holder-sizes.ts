@@ -18,7 +18,7 @@ export interface MeasureOptions extends Abortable {
   readonly onMeasuring?: () => void
   /** `false`: a large pin is not read, and counts with the size that it states. */
   readonly isExact?: boolean
-  /** No pin is read if it states a size. Holders of 0.5.0 give none then. */
+  /** No pin is read if it states a size. */
   readonly isStated?: boolean
 }
 

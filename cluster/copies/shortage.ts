@@ -242,7 +242,7 @@ export class ShortageCounter {
     if (kind === 'stuck' || kind === 'unplaced') {
       const page = listUnplaced(kind, after)
       if (page !== undefined) return page
-      throw new ClusterError({ code: 'not_ready' }, 'only the leader lists these pins, from version 0.3.0 on: try again, or upgrade it')
+      throw new ClusterError({ code: 'not_ready' }, 'only the leader lists these pins: try again')
     }
     const count = this.#validCount()
     const scan = this.#scanFor(
@@ -263,8 +263,7 @@ export class ShortageCounter {
 
   async #listWeakest(after: Cid | null, options: Abortable): Promise<CidPage> {
     const redundancy = this.#validCount()?.redundancy
-    if (redundancy === undefined)
-      throw new ClusterError({ code: 'not_ready' }, 'the leader has not counted the copies yet: try again, or upgrade it if it runs 0.5.0')
+    if (redundancy === undefined) throw new ClusterError({ code: 'not_ready' }, 'the leader has not counted the copies yet: try again')
     const isWeakest = ({ having }: GroupCopies): boolean => redundancy.isWeakest(having)
     const scan = this.#scanFor({ group: isWeakest, pin: copies => hasContent(copies) && isWeakest(copies) }, options)
     return { ...(await scanPage(after, scan)), total: redundancy.tolerance?.weakest ?? 0 }

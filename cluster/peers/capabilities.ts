@@ -1,7 +1,6 @@
 /**
- * Gates for rolling upgrades. Every member applies every log entry, and stops at an operation that it does not know. So each
- * operation that an older release lacks belongs to a capability. Peers report the capabilities they support, and no operation of a capability is
- * proposed until all members support it.
+ * The gate for new tables in a rolling upgrade. Every member applies every log entry, and stops at a table that it does not know. So peers
+ * report the tables that they know, and no change of a table is proposed until all members know it.
  */
 import { ClusterError } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -10,21 +9,23 @@ import type { Report } from '../reports/report.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 
-/** Add a name only once this version applies all operations of the capability. */
-const coreCapabilities = ['invitations', 'machines', 'tokens', 'changes', 'trash'] as const
-type CoreCapability = (typeof coreCapabilities)[number]
+/** COMPAT(0.7.0): its peers propose no invitation, duty, token, batch or row of the trash unless every member reports these. */
+const releasedOperations = ['invitations', 'machines', 'tokens', 'changes', 'trash'] as const
 
-/** Each agreed table is a capability too, and is reported by its name. */
-export type Capability = CoreCapability | Table
+/**
+ * The tables of the last release. No earlier one may run beside this version, so a member knows them even if it does not answer, and an
+ * outage blocks no change of them.
+ */
+export const releasedTables: ReadonlySet<string> = new Set([
+  ...['publications', 'deny', 'names', 'removed-names', 'backups', 'backup-targets'],
+  ...['balance', 'config', 'gc-pause']
+])
 
 export interface CapabilitiesParts {
   readonly self: PeerId
   readonly members: () => readonly Pick<ClusterMember, 'id' | 'name'>[]
   /** The last report of a member since this peer started. `undefined` if there was none. */
   readonly reportOf: (peer: PeerId) => Pick<Report, 'version' | 'features'> | undefined
-  /** Whether the agreed state already uses a capability. If so, all members supported it when that was proposed. */
-  readonly isInUse: Readonly<Record<CoreCapability, () => boolean>>
-  /** A table is in use while it has rows. */
   readonly pinset: Pick<Pinset, 'tables' | 'table'>
 }
 
@@ -35,27 +36,31 @@ export class Capabilities {
 
   constructor(parts: CapabilitiesParts) {
     this.#parts = parts
-    this.names = [...coreCapabilities, ...parts.pinset.tables.map(({ name }) => name)]
+    this.names = [...releasedOperations, ...parts.pinset.tables.map(({ name }) => name)]
     const repeated = this.names.find((name, at) => this.names.indexOf(name) !== at)
     if (repeated !== undefined) throw new Error(`the name of the table ${repeated} is that of another capability`)
   }
 
+  /** Whether every member has shown that it knows the table. Unlike {@link allows}, this takes nothing for granted. */
+  has(table: Table): boolean {
+    return this.#lacking(table, { isReleased: false }).length === 0
+  }
+
   /** Whether {@link require} would pass. */
-  has(capability: Capability): boolean {
-    return this.#lacking(capability).length === 0
+  allows(table: Table): boolean {
+    return this.#lacking(table).length === 0
   }
 
   /**
-   * Call it right before proposing an operation of `capability`.
+   * Call it right before proposing a change of `table`.
    *
-   * @param what begins the error message, such as "a peer can be cordoned"
-   * @throws ClusterError `older_peers` with the names of the members that do not know the capability. If it is not in use yet, also of those
-   * that have not reported since this peer started
+   * @throws ClusterError `older_peers` with the names of the members that do not know the table. If it is new and has no rows yet, also of
+   * those that have not reported since this peer started
    */
-  require(capability: Capability, what: string): void {
+  require(table: Table): void {
     const older: string[] = []
     const unreported: string[] = []
-    for (const { id, name } of this.#lacking(capability)) {
+    for (const { id, name } of this.#lacking(table)) {
       const report = this.#parts.reportOf(id)
       if (report === undefined) unreported.push(name || id)
       else older.push(`${name || id} (${report.version})`)
@@ -65,22 +70,17 @@ export class Capabilities {
     if (unreported.length > 0)
       causes.push(`start or remove ${unreported.toSorted().join(', ')}, which did not answer since this peer started`)
     if (causes.length === 0) return
-    throw new ClusterError({ code: 'older_peers' }, `${what} once every member has a version that knows of it: ${causes.join('; ')}`)
+    const message = `the table ${table.name} can be changed once every member has a version that knows of it: ${causes.join('; ')}`
+    throw new ClusterError({ code: 'older_peers' }, message)
   }
 
-  /** The members that are not known to support the capability. */
-  #lacking(capability: Capability): ReturnType<CapabilitiesParts['members']> {
-    const { self, members, reportOf } = this.#parts
-    const name = typeof capability === 'string' ? capability : capability.name
+  /** The members that are not known to support the table. If it has rows, all members knew it when those were proposed. */
+  #lacking(table: Table, { isReleased = releasedTables.has(table.name) } = {}): ReturnType<CapabilitiesParts['members']> {
+    const { self, members, reportOf, pinset } = this.#parts
     return members().filter(({ id }) => {
       if (id === self) return false
       const report = reportOf(id)
-      return report === undefined ? !this.#isInUse(capability) : !report.features?.includes(name)
+      return report === undefined ? !isReleased && table.cache.isEmpty(pinset.table(table)) : !report.features?.includes(table.name)
     })
-  }
-
-  #isInUse(capability: Capability): boolean {
-    const { isInUse, pinset } = this.#parts
-    return typeof capability === 'string' ? isInUse[capability]() : !capability.cache.isEmpty(pinset.table(capability))
   }
 }

@@ -9,12 +9,10 @@ import type { EmitEvent } from '../events/events.ts'
 import type { DeadlineTime } from '../reports/cluster-time.ts'
 import { decodeResult, encodeOperation } from '../state/operations.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Capabilities } from './capabilities.ts'
 
 export interface MachineDutiesParts {
   readonly consensus: Pick<Consensus, 'propose' | 'members'>
   readonly pinset: Pick<Pinset, 'machines'>
-  readonly capabilities: Pick<Capabilities, 'require'>
   readonly time: DeadlineTime
   readonly emit: EmitEvent
   /** @throws ClusterError `not_ready` */
@@ -55,9 +53,9 @@ export class MachineDuties {
     await consensus.propose(encodeOperation({ type: 'machine', change: { peer: from, machine: null } }), { signal })
   }
 
-  /** @throws ClusterError `invalid`, `older_peers`, `no_leader` */
+  /** @throws ClusterError `invalid`, `no_leader` */
   async set(peer: PeerId, duty: MachineDuty, { forMs, author, signal }: { forMs?: number | undefined } & Signed = {}): Promise<void> {
-    const { consensus, pinset, capabilities, time, emit, requireState } = this.#parts
+    const { consensus, pinset, time, emit, requireState } = this.#parts
     requireState()
     if (!consensus.members.some(({ id }) => id === peer))
       throw invalid(`${peer} is not a member of this cluster: "flotilla peers ls" lists the members`)
@@ -66,7 +64,6 @@ export class MachineDuties {
     if (duty !== 'maintenance' && forMs !== undefined) throw invalid(`only maintenance ends by itself: leave out the time`)
     if (duty === 'full' && !pinset.machines.has(peer)) return
     await time.awaitClocks({ signal })
-    capabilities.require('machines', 'a peer can be cordoned, drained or in maintenance')
     const until = duty === 'maintenance' ? Math.round(time.latestMs() + (forMs ?? 0)) : null
     const change = { peer, machine: duty === 'full' ? null : { duty, until } }
     const { result } = await consensus.propose(encodeOperation({ type: 'machine', change }), { signal })

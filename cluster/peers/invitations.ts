@@ -22,14 +22,12 @@ import {
   replacementNote,
   returnNote
 } from '../state/tables/invitations.ts'
-import type { Capabilities } from './capabilities.ts'
 import { formerSelvesOf } from './former-selves.ts'
 
 export interface InvitationsParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'members'>
   readonly pinset: Pick<Pinset, 'admission'>
-  readonly capabilities: Pick<Capabilities, 'require'>
   /** The time that the cluster agrees on, in whole Unix milliseconds. */
   readonly nowMs: () => number
   readonly time: DeadlineTime
@@ -53,13 +51,12 @@ export class Invitations implements PeerAdmissions {
     this.#parts = parts
   }
 
-  /** @throws ClusterError `older_peers`, `refused` if too many are open, `invalid`, `no_leader`, `not_ready` */
+  /** @throws ClusterError `refused` if too many are open, `invalid`, `no_leader`, `not_ready` */
   async invite({ forMs = dayMs, peer, signal }: InviteOptions & Abortable = {}): Promise<MadeInvitation> {
-    const { self, consensus, capabilities, time, requireState } = this.#parts
+    const { self, consensus, time, requireState } = this.#parts
     requireState()
     if (!(forMs >= 1_000 && forMs <= validityMsMax)) throw invalid('an invitation is valid for at least a second and at most a year')
     if (peer !== undefined && consensus.members.some(({ id }) => id === peer)) throw refused(`peer ${peer} is a member already`)
-    capabilities.require('invitations', 'a peer can be invited for itself')
     const token = randomBytes(tokenBytes)
     await time.awaitClocks({ signal })
     const at = time.latestMs()

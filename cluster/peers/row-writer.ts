@@ -48,7 +48,7 @@ export class RowWriter {
       const after = edit(before)
       if (after === before) return undefined
       const operation = encodeOperation(tableOperation(table, { key, basedOn: rows.revisionOf(key), value: after ?? null }))
-      capabilities.require(table, `the table ${table.name} can be changed`)
+      capabilities.require(table)
       return operation
     }
     const catchUp = () => consensus.readBarrier({ signal })

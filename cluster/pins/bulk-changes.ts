@@ -24,7 +24,6 @@ export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'time
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'call' | 'callsBefore'>
   readonly pins: Pick<Pins, 'prepare' | 'agree'>
-  readonly capabilities: { has(capability: 'changes' | 'trash'): boolean; require(capability: 'changes', what: string): void }
   readonly isLeader: () => boolean
   /** Rows that one entry may write. */
   readonly rowsMax: number
@@ -81,7 +80,7 @@ export class BulkChanges {
     changes: AsyncIterable<WishedChange>,
     { key, author, scope, owner, signal }: { readonly key?: string | undefined } & OfOwner & Signed = {}
   ): AsyncIterable<ChangeOutcome> {
-    const { pins, consensus, capabilities, requireState } = this.#parts
+    const { pins, consensus, requireState } = this.#parts
     requireState()
     let caughtUp: Promise<void> | undefined
     // As in `Pins.unpin`: this peer may lag. One barrier covers all that was acknowledged before the call.
@@ -102,7 +101,6 @@ export class BulkChanges {
       for await (const { outcome } of this.run(itemsOf(changes), { scope, signal })) yield outcome
       return
     }
-    capabilities.require('changes', 'an idempotency key can be used')
     const all: WishedChange[] = []
     for await (const change of changes) {
       if (all.push(change) > callChangesMax) throw invalid(`with an idempotency key, a call has at most ${callChangesMax} changes`)
@@ -165,8 +163,8 @@ export class BulkChanges {
   }
 
   async #agree<Item extends BulkItem>(group: readonly Numbered<Item>[], context: Context): Promise<readonly BulkOutcome<Item>[]> {
-    const { pinset, capabilities, rowsMax } = this.#parts
-    const { call, scope, signal } = context
+    const { pinset, rowsMax } = this.#parts
+    const { call, signal } = context
     const outcomes = new Map<number, ChangeOutcome>()
     const end = ({ item: { cid, isRemoval }, number }: Numbered, outcome: Pick<ChangeOutcome, 'isDone'> & Partial<ChangeOutcome>) =>
       outcomes.set(number, { cid, change: isRemoval ? 'unpin' : 'pin', isRepeated: false, fault: null, error: '', ...outcome })
@@ -178,8 +176,6 @@ export class BulkChanges {
       if (now && isMarkedDone(now, one.number)) end(one, { isDone: true, isRepeated: true })
       else end(one, { isDone: false, fault: error.fault.code, error: messageOf(error) })
     }
-    // A quota for several changes belongs to the capability `trash`.
-    const changesMax = scope !== undefined && hasQuota(scope) && !capabilities.has('trash') ? 1 : entryMax
     let open: readonly Numbered[] = group
     for (let attempt = 1; open.length > 0; attempt++) {
       const before = call && (await pinset.call(call.id))
@@ -195,7 +191,7 @@ export class BulkChanges {
         })
       )
       const again: Numbered[] = []
-      for (const entry of inEntries(prepared.flat(), { changesMax, rowsMax })) {
+      for (const entry of inEntries(prepared.flat(), { rowsMax })) {
         const results = await this.#outcomesOf(entry, context)
         for (const [at, ready] of entry.entries()) {
           const { one } = ready
@@ -237,18 +233,11 @@ export class BulkChanges {
   }
 
   async #propose(
-    given: readonly SingleChange[],
+    operations: readonly SingleChange[],
     { call, quota, signal }: { readonly call: CallPart | null; readonly quota: Quota | undefined } & Abortable
   ): Promise<readonly SingleOutcome[]> {
-    const [first] = given
-    // A single change carries the quota itself, because that form needs no capability.
-    const operations = quota && given.length === 1 && first?.type === 'pin' ? [{ ...first, quota }] : given
-    return agreeSeveral(
-      { type: 'several', operations, call, ...(quota && operations === given && { quota }) },
-      {
-        canBatch: call !== null || this.#parts.capabilities.has('changes'),
-        agree: operation => this.#proposeWithRetry(operation, { signal })
-      }
+    return agreeSeveral({ type: 'several', operations, call, ...(quota && { quota }) }, several =>
+      this.#proposeWithRetry(several, { signal })
     )
   }
 
@@ -280,15 +269,11 @@ export class BulkChanges {
 
 type Result = Awaited<ReturnType<Pins['agree']>>['result']
 
-/**
- * Has changes agreed in one entry, or in an entry each.
- * @param options.canBatch whether every member has the capability `changes`
- */
+/** Has changes agreed in one entry. */
 export async function agreeSeveral(
   several: Extract<PinOperation, { readonly type: 'several' }>,
-  { canBatch, agree }: { readonly canBatch: boolean; readonly agree: (operation: PinOperation) => Promise<Result> }
+  agree: (operation: PinOperation) => Promise<Result>
 ): Promise<readonly SingleOutcome[]> {
-  if (!canBatch) return (await Promise.all(several.operations.map(agree))).map(({ status }) => (status === 'done' ? 'done' : 'conflict'))
   const result = await agree(several)
   if (result.status === 'other_body') throw idempotencyKeyReused()
   if (result.status !== 'several') throw new Error('several changes were answered as another operation')

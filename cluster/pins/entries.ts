@@ -3,20 +3,14 @@ import { isFault } from '../../src/errors.ts'
 import type { Pin } from '../../src/types.ts'
 import { type SingleChange, usesTrash } from '../state/operations.ts'
 
-export interface EntryLimits {
-  readonly changesMax: number
-  /** Rows that one entry may write. */
-  readonly rowsMax: number
-}
-
 /** Changes in one log entry. They fit into one transaction of etcd, or into two if each also writes a row of the trash. */
 export const entryMax = 124
 const entryBytesMax = 192 << 10
 
-/** Parts that are small enough for one entry. */
+/** Parts that are small enough for one entry. @param options.rowsMax the rows that one entry may write */
 export function* inEntries<T extends { readonly operation: SingleChange; readonly before: Pin | undefined }>(
   prepared: readonly T[],
-  { changesMax = entryMax, rowsMax = Number.POSITIVE_INFINITY }: Partial<EntryLimits> = {}
+  { rowsMax = Number.POSITIVE_INFINITY }: { readonly rowsMax?: number } = {}
 ): Iterable<readonly T[]> {
   let entry: T[] = []
   let bytes = 0
@@ -27,7 +21,7 @@ export function* inEntries<T extends { readonly operation: SingleChange; readonl
     const size =
       (operation.type === 'pin' ? approximateBytes(operation.pin) : 0) + (before && operation.removal ? approximateBytes(before) : 0)
     const weight = usesTrash(operation) ? 2 : 1
-    if (entry.length > 0 && (bytes + size > entryBytesMax || entry.length === changesMax || rows + weight > rowsMax)) {
+    if (entry.length > 0 && (bytes + size > entryBytesMax || entry.length === entryMax || rows + weight > rowsMax)) {
       yield entry
       entry = []
       bytes = 0

@@ -29,8 +29,6 @@ import { merged, expired as withoutExpired } from './request-edits.ts'
 export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'completeHolders' | 'requireState' | 'prefixOf'> {
   readonly time: Pick<PinsParts['time'], 'passedMs'>
   readonly hooks: () => Pick<PinHooks, 'denials'>
-  /** Whether every member has the feature `changes`. */
-  readonly canBatch: () => boolean
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'get' | 'exportSnapshot' | 'dryRun'>
 }
@@ -253,9 +251,9 @@ export class ExportImport {
 
   /** @returns for each change whether it was applied */
   async #propose(operations: readonly SingleChange[], { signal }: Abortable): Promise<readonly boolean[]> {
-    const { consensus, canBatch } = this.#parts
+    const { consensus } = this.#parts
     const agree = async (operation: PinOperation) => decodeResult((await consensus.propose(encodeOperation(operation), { signal })).result)
-    const outcomes = await agreeSeveral({ type: 'several', operations, call: null }, { canBatch: canBatch(), agree })
+    const outcomes = await agreeSeveral({ type: 'several', operations, call: null }, agree)
     return outcomes.map(outcome => outcome === 'done')
   }
 

@@ -5,14 +5,15 @@ import type { Turn } from '../../src/runtime/turn.ts'
 import type { Pin } from '../../src/types.ts'
 import type { OperationResult, PinOperation, SingleChange } from '../state/operations.ts'
 import type { Quota } from '../state/tables/tokens.ts'
-import { type EntryLimits, inEntries, isFull } from './entries.ts'
+import { entryMax, inEntries, isFull } from './entries.ts'
 import type { Addition, PinHooks } from './pin-hooks.ts'
 
 export interface OrderedEntryParts {
   readonly agree: (operation: PinOperation, options: Abortable) => Promise<{ readonly index: number; readonly result: OperationResult }>
   readonly readBarrier: (options: Abortable) => Promise<void>
   readonly hooks: () => Pick<PinHooks, 'quotas'>
-  readonly entryLimits: () => EntryLimits
+  /** Rows that one entry may write. */
+  readonly rowsMax: number
 }
 
 /** The changes of one batch are of one call, so they have one scope, and are all removals or none. */
@@ -47,8 +48,7 @@ export async function agreeInOrder<Answer>(
   changes: readonly Change<Answer>[]
 ): Promise<readonly Outcome<Answer>[]> {
   const call = changes[0] as Change<Answer> // no batch is empty
-  const limits = parts.entryLimits()
-  const taken = changes.slice(0, limits.changesMax)
+  const taken = changes.slice(0, entryMax)
   // If this peer lags, it would learn too late that a pin is gone, when the removals behind it are agreed.
   if (call.isRemoval && taken.length > 1) await parts.readBarrier({ signal: call.signal })
   const proposals: Proposal<Answer>[] = []
@@ -64,7 +64,7 @@ export async function agreeInOrder<Answer>(
     }
     if (last) break
   }
-  const [entry] = inEntries(proposals, limits)
+  const [entry] = inEntries(proposals, { rowsMax: parts.rowsMax })
   const outcomes = entry ? await agreeWithinQuota(parts, entry, call) : []
   return last && outcomes.length === proposals.length ? [...outcomes, last] : outcomes
 }
@@ -110,7 +110,7 @@ async function propose<Answer>(
   })
 }
 
-/** A single change needs no capability, and lets its holders look it up in Kubo while it is being agreed. */
+/** A single change lets its holders look it up in Kubo while it is being agreed. */
 function combined(operations: readonly SingleChange[], quota: Quota | undefined): PinOperation {
   const [only, another] = operations
   if (only === undefined || another !== undefined) return { type: 'several', operations, call: null, ...(quota && { quota }) }

@@ -32,7 +32,6 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/tables/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
-import type { EntryLimits } from './entries.ts'
 import { placed, withHolders } from './holders.ts'
 import { agreeInOrder, type Change, type Decision, type OrderedEntryParts, type Outcome } from './ordered-entry.ts'
 import { inheritedChoice, keepingOperatorChoice, withChoice } from './peer-choice.ts'
@@ -88,7 +87,8 @@ export interface PinsParts {
   readonly isUnder: IsUnder
   /** This is a function because the features are built after `Pins`. */
   readonly hooks: () => PinHooks
-  readonly entryLimits: () => EntryLimits
+  /** Rows that one log entry may write. */
+  readonly rowsMax: number
 }
 
 /** A change that is ready to be proposed. */
@@ -131,7 +131,7 @@ export class Pins {
       agree: (operation, options) => this.agree(operation, options),
       readBarrier: options => parts.consensus.readBarrier(options),
       hooks: parts.hooks,
-      entryLimits: parts.entryLimits
+      rowsMax: parts.rowsMax
     }
   }
 

@@ -19,8 +19,6 @@ export interface RelocatorParts {
   readonly verifier: Pick<CopyVerifier, 'among'>
   /** All members, as placement sees them. */
   readonly candidates: () => readonly Candidate[]
-  /** Whether every member has the capability `changes`. */
-  readonly canBatch: () => boolean
   /** Rows that one change may write. */
   readonly rowsMax: number
   /** @throws ClusterError `not_ready` */
@@ -127,7 +125,7 @@ export class Relocator {
 
   /** Yields each change once it is agreed. @returns the pins that were changed by others meanwhile */
   async *agree(planned: readonly Relocated[], { signal }: Abortable): AsyncGenerator<Relocated, readonly Cid[]> {
-    const { pins, pinset, canBatch, rowsMax } = this.#parts
+    const { pins, pinset, rowsMax } = this.#parts
     const changes = planned.map(({ before, after }) => ({
       before,
       operation: { type: 'pin', pin: after, basedOn: before.version } as const
@@ -136,7 +134,9 @@ export class Relocator {
     const conflicts: Cid[] = []
     for (const entry of inEntries(changes, { rowsMax })) {
       const operations = entry.map(({ operation }) => operation)
-      const outcomes = await agreeSeveral({ type: 'several', operations, call: null }, { canBatch: entry.length > 1 && canBatch(), agree })
+      const [first, second] = operations
+      const outcomes =
+        first && !second ? [(await agree(first)).status] : await agreeSeveral({ type: 'several', operations, call: null }, agree)
       for (const [at, { before }] of entry.entries()) {
         const after = outcomes[at] === 'done' ? await pinset.get(before.cid) : null
         if (after === null) conflicts.push(before.cid)

@@ -26,7 +26,7 @@ const batch = z.object({
   pipeline,
   from: typed<PeerId>(z.string()),
   cids: z.array(binaryCid).max(batchBlocksMax),
-  /** The pin for which the receiver follows the pipeline. 0.5.0 neither sends nor reads it. */
+  /** The pin for which the receiver follows the pipeline. */
   root: binaryCid.optional()
 })
 
@@ -43,7 +43,7 @@ export const announceRoot = endpoint('pipeline/root', { request: binaryCid, resp
 
 /**
  * The heartbeat of an upload, and its end. A receiver learns from it that its blocks still await their pins, and which pins those are. It
- * goes on after the pipeline has ended, because the blocks stay. 0.5.0 does not serve it.
+ * goes on after the pipeline has ended, because the blocks stay.
  */
 export const reportUpload = endpoint('pipeline/upload', {
   request: z.object({ pipeline, roots: z.array(binaryCid).max(rootsMax), isOpen: z.boolean() }),

@@ -36,8 +36,6 @@ export interface Registry {
   readonly admissionStamp: number | null
   readonly machines: Machines
   readonly tokens: Tokens
-  /** Whether the marker of the trash is agreed. */
-  readonly hasTrash: boolean
 }
 
 /** The stored rows that the operations refer to. The draft changes these maps. */
@@ -60,8 +58,6 @@ export class Draft {
   readonly otherWrites: WriteOp[] = []
   /** After the operations so far. */
   registry: Registry
-  /** Whether the row of a call was written or deleted. */
-  hasCalls = false
   readonly #calls: Map<string, CallRecord>
   readonly #present: Map<Cid, Pin | undefined>
   readonly #trash: Loaded['trash']
@@ -82,7 +78,7 @@ export class Draft {
       case 'trash':
         for (const edit of operation.edits) this.#editTrash(edit, index)
         if (operation.edits.length > 0) return { status: 'done' }
-        return this.#update({ hasTrash: true, writes: [{ type: 'put', key: trashMarker, value: Buffer.alloc(1) }] })
+        return this.#update({ writes: [{ type: 'put', key: trashMarker, value: Buffer.alloc(1) }] })
       case 'merge':
         return this.#merge(operation, index)
       case 'note':
@@ -101,7 +97,6 @@ export class Draft {
       case 'forget':
         for (const id of operation.ids) {
           this.#calls.delete(keyText(id))
-          this.hasCalls = true
           this.otherWrites.push({ type: 'delete', key: callKey(id) })
         }
         return { status: 'done' }
@@ -207,7 +202,6 @@ export class Draft {
     if (call !== null) {
       const record = recorded(before ?? { at: call.at, body: call.body, done: new Uint8Array() }, done)
       this.#calls.set(keyText(call.id), record)
-      this.hasCalls = true
       this.otherWrites.push(...writeCall(call.id, record))
     }
     return { status: 'several', outcomes }

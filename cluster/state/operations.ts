@@ -23,7 +23,7 @@ import { type Unreadable, unreadable } from './unreadable.ts'
 /** What a bulk change does to a pin that exists and differs. */
 export type Existing = 'replace' | 'keep'
 
-/** What a change of a pin does to the trash, if it is applied. May be proposed only if every member has the capability `trash`. */
+/** What a change of a pin does to the trash, if it is applied. */
 interface WithTrash {
   /** The requests that the change removes. */
   readonly removal?: Removal
@@ -34,7 +34,7 @@ interface WithTrash {
 export type PinOperation =
   /**
    * Sets a pin. `pin.version` is ignored, because the index of the entry becomes the version. `record` caches the encoded pin. With a
-   * `quota`, it is applied only if that is still current; this may be proposed only if every member has the capability `tokens`.
+   * `quota`, it is applied only if that is still current.
    */
   | ({ readonly type: 'pin'; readonly pin: Pin; readonly basedOn: number; readonly record?: PinRecord; readonly quota?: Quota } & WithTrash)
   | ({ readonly type: 'unpin'; readonly cid: Cid; readonly basedOn: number } & WithTrash)
@@ -43,19 +43,15 @@ export type PinOperation =
    */
   | { readonly type: 'merge'; readonly records: readonly PinRecord[]; readonly existing: Existing }
   | { readonly type: 'note'; readonly note: Note }
-  /** May be proposed only if every member has the capability `invitations`. */
   | { readonly type: 'admission'; readonly change: PeerAdmissionChange }
-  /** May be proposed only if every member has the capability `machines`. */
   | { readonly type: 'machine'; readonly change: MachineChange }
-  /** May be proposed only if every member has the capability `tokens`; a swap needs the capability `trash`. */
   | { readonly type: 'token'; readonly change: TokenChange }
   /**
-   * Many changes in one entry, each with its own outcome. Changes that the call has already applied are skipped. This and `forget` may be
-   * proposed only if every member has the capability `changes`. A `quota` that is not current makes all changes conflicts; it needs the
-   * capability `trash`.
+   * Many changes in one entry, each with its own outcome. Changes that the call has already applied are skipped.
+   * A `quota` that is not current makes all changes conflicts.
    */
   | { readonly type: 'several'; readonly operations: readonly SingleChange[]; readonly call: CallPart | null; readonly quota?: Quota }
-  /** Edits rows of the trash; those that do not exist are skipped. Without edits it records that every member has the capability `trash`. */
+  /** Edits rows of the trash; those that do not exist are skipped. Without edits, as releases up to 0.7.0 propose it, it writes `trashMarker`. */
   | { readonly type: 'trash'; readonly edits: readonly TrashEdit[] }
   /** Removes the records of old calls. */
   | { readonly type: 'forget'; readonly ids: readonly Uint8Array[] }

@@ -46,7 +46,7 @@ import {
   SummaryTally,
   writeSummary
 } from './summary.ts'
-import { type CallRecord, callKey, callsBefore, decodeCall, usedKey } from './tables/calls.ts'
+import { type CallRecord, callKey, callsBefore, decodeCall } from './tables/calls.ts'
 import { emptyPeerAdmission, type PeerAdmission, readPeerAdmission } from './tables/invitations.ts'
 import { type Machines, readMachines } from './tables/machines.ts'
 import { writeNote } from './tables/notes.ts'
@@ -55,7 +55,7 @@ import type { Table, TableRow } from './tables/table.ts'
 import { requireDistinct } from './tables/table-list.ts'
 import { storedTableWrite, TableViews, type WrittenRow } from './tables/table-rows.ts'
 import { noTokens, readTokens, type Tokens, withLastPinRows } from './tables/tokens.ts'
-import { readTrashCounts, type TrashChange, type TrashCounts, type TrashRow, TrashRows, trashMarker, trashWrites } from './tables/trash.ts'
+import { readTrashCounts, type TrashChange, type TrashCounts, type TrashRow, TrashRows, trashWrites } from './tables/trash.ts'
 import type { Unreadable } from './unreadable.ts'
 import { Watchers } from './watchers.ts'
 
@@ -101,7 +101,6 @@ export class Pinset implements StateMachine, RowMachine {
   readonly #hashHistory = new HashHistory()
   readonly #pages: PinPages
   #summary = emptySummary
-  #hasCalls = false
   #trashCounts: TrashCounts = { rows: 0, held: 0 }
   #views: TableViews
   #skipped: readonly SkippedEntry[] = []
@@ -109,8 +108,7 @@ export class Pinset implements StateMachine, RowMachine {
     admission: emptyPeerAdmission,
     admissionStamp: null,
     machines: new Map(),
-    tokens: noTokens,
-    hasTrash: false
+    tokens: noTokens
   }
   /** Index of the latest skipped entry that was in the state when this peer started. */
   #lastSkippedAtStart = 0
@@ -174,16 +172,6 @@ export class Pinset implements StateMachine, RowMachine {
 
   get trashCounts(): TrashCounts {
     return this.#trashCounts
-  }
-
-  /** Whether it is agreed that all members support the trash. */
-  get hasTrashMarker(): boolean {
-    return this.#registry.hasTrash
-  }
-
-  /** Whether a call with an idempotency key was ever agreed. */
-  get hasCalls(): boolean {
-    return this.#hasCalls
   }
 
   /** What a call with an idempotency key has done. `undefined` if there was none in the last day. */
@@ -417,7 +405,6 @@ export class Pinset implements StateMachine, RowMachine {
         indexed?.committed()
         this.#skipped = skipped
         this.#registry = draft.registry
-        this.#hasCalls ||= draft.hasCalls
         this.#trashCounts = trash.counts
         this.#committed(changes, summaries, draft.tables.written)
         this.#trashCommitted(draft.trashChanges)
@@ -461,7 +448,6 @@ export class Pinset implements StateMachine, RowMachine {
       committed: () => {
         indexed?.committed()
         if (registryRows.length > 0) this.#registry = registry
-        this.#hasCalls ||= calls.length > 0
         this.#trashCounts = trash.counts
         this.#committed(changes, summaries, tableRows)
         this.#trashCommitted(trashChanges)
@@ -504,11 +490,10 @@ export class Pinset implements StateMachine, RowMachine {
     }
   }
 
-  #setCached({ summary, skipped, hasCalls, registry, trashCounts, views }: CachedState): void {
+  #setCached({ summary, skipped, registry, trashCounts, views }: CachedState): void {
     this.#views = views
     this.#trashCounts = trashCounts
     this.#registry = registry
-    this.#hasCalls = hasCalls
     this.#skipped = skipped
     this.#lastSkippedAtStart = skipped.at(-1)?.index ?? 0
     this.#summary = summary
@@ -589,7 +574,6 @@ interface CachedState {
   readonly registry: Registry
   readonly summary: Summary
   readonly skipped: readonly SkippedEntry[]
-  readonly hasCalls: boolean
   readonly trashCounts: TrashCounts
   readonly views: TableViews
 }
@@ -598,7 +582,6 @@ async function readCachedState(state: Rows, tables: readonly Table[]): Promise<C
   return {
     summary: await readSummary(state),
     skipped: await readSkipped(state),
-    hasCalls: (await state.get(usedKey)) !== undefined,
     trashCounts: await readTrashCounts(state),
     views: await TableViews.read(tables, state),
     registry: await readRegistry(state)
@@ -608,9 +591,7 @@ async function readCachedState(state: Rows, tables: readonly Table[]): Promise<C
 async function readRegistry(state: Pick<Rows, 'rows'>): Promise<Registry> {
   let admissionStamp: number | null = null
   for await (const [, value] of state.rows(prefixRange('f/'))) admissionStamp = numberOf('', value)
-  const markers = await Array.fromAsync(state.rows({ gte: trashMarker, lt: Buffer.concat([trashMarker, Buffer.alloc(1)]) }))
   return {
-    hasTrash: markers.length > 0,
     admission: await readPeerAdmission(state),
     admissionStamp,
     machines: await readMachines(state),

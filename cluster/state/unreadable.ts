@@ -12,7 +12,7 @@
  *    a list, too, and its first item is its layout.
  * 2. Types and layouts count up. If fields, values or the way of applying change, the number does. What is accepted under a released
  *    number stays the same for ever, no more and no less, whatever library decodes it.
- * 3. A new number is proposed only if every member knows it (`../peers/capabilities.ts`).
+ * 3. A new number is proposed only if every member knows it. `../peers/capabilities.ts` is that gate for tables.
  * 4. The second item of type 20 is the name of a table. Rules 2 and 3 hold for that name as they do for a number.
  *
  * Damage on the disk of one peer is another matter: an entry with a wrong checksum stops that peer.

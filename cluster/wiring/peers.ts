@@ -77,21 +77,13 @@ export function buildPeers(
     self,
     members: () => consensus.members,
     reportOf: peer => monitor.of(peer)?.report,
-    pinset,
-    isInUse: {
-      invitations: () => pinset.admission.invitations.size > 0,
-      machines: () => pinset.machines.size > 0,
-      tokens: () => pinset.tokens.byName.size > 0,
-      changes: () => pinset.hasCalls,
-      trash: () => pinset.hasTrashMarker || pinset.trashCounts.rows > 0
-    }
+    pinset
   })
-  const duties = new MachineDuties({ consensus, pinset, capabilities, time, emit, requireState })
+  const duties = new MachineDuties({ consensus, pinset, time, emit, requireState })
   const invitations = new Invitations({
     self,
     consensus,
     pinset,
-    capabilities,
     nowMs,
     time,
     isAlive: peer => roster.isAlive(peer),

@@ -5,7 +5,6 @@ import type { Cid, IpfsPath, Pin } from '../../src/types.ts'
 import { CompleteHolders } from '../copies/complete-holders.ts'
 import { missingBytesAt } from '../copies/missing-bytes.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
-import { entryMax } from '../pins/entries.ts'
 import { expiryWorker } from '../pins/expiry.ts'
 import { ExportImport } from '../pins/export-import.ts'
 import { Owners } from '../pins/owners.ts'
@@ -26,7 +25,7 @@ const etcdRowsMax = 124
 export function buildPins({ self, clock, settings, pinset, agreed, ipfs, features, later, emit }: LowerLayers, peers: PeersParts) {
   const { consensus, requireState, isLeader } = agreed
   const { tracker, verifier } = ipfs
-  const { candidates, agreedTimeMs, time, capabilities } = peers
+  const { candidates, agreedTimeMs, time } = peers
   const owners = new Owners(() => pinset.tokens)
   const hooks = () => features.parts.hooks
   const prefixOf = (name: string) => owners.prefixOf(name)
@@ -47,19 +46,16 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
     offer: (pin: Pin, before: Pin | undefined) => later.parts.pipelines.smallUploads.offer(pin, before)
   }
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
-  // A quota for several changes belongs to the capability `trash`.
-  const entryLimits = () => ({ changesMax: capabilities.has('changes') && capabilities.has('trash') ? entryMax : 1, rowsMax })
-  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker, entryLimits }, settings.pins)
+  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker, rowsMax }, settings.pins)
   const defaults = liveFactors(settings)
-  const canBatch = () => capabilities.has('changes')
-  const changes = new BulkChanges({ ...shared, pins, capabilities, isLeader, rowsMax })
+  const changes = new BulkChanges({ ...shared, pins, isLeader, rowsMax })
   return {
     pins,
-    relocator: new Relocator({ ...shared, pins, verifier, canBatch, rowsMax }),
+    relocator: new Relocator({ ...shared, pins, verifier, rowsMax }),
     owners,
     changes,
     replication: new ReplicationChanges({ ...shared, changes, owners, emit }),
-    transfer: new ExportImport({ ...shared, canBatch }, defaults)
+    transfer: new ExportImport(shared, defaults)
   }
 }
 

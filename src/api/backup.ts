@@ -208,11 +208,11 @@ export interface BackupApi {
   /**
    * Adds the items of one page of {@link saveState} that the cluster lacks, and tells what became of each. It replaces and removes nothing,
    * and is idempotent. Restore published pinsets only after the pins: followers drop what a list lacks.
-   * @throws ClusterError `invalid` before anything is changed; `older_peers`, `no_leader`, `not_ready`
+   * @throws ClusterError `invalid` before anything is changed; `no_leader`, `not_ready`
    */
   restoreState(page: SavedState, options?: RestoreStateOptions & Signed): Promise<readonly RestoredItem[]>
 
-  /** Records the end of a backup for {@link overview}. A limited one is ignored. @throws ClusterError `older_peers`, `no_leader`, `not_ready` */
+  /** Records the end of a backup for {@link overview}. A limited one is ignored. @throws ClusterError `no_leader`, `not_ready` */
   reportBackup(report: BackupReport, options?: Signed): Promise<void>
 
   /**
@@ -389,7 +389,7 @@ export const backupCalls: Declarations<BackupApi> = {
     route: 'POST /backup/state',
     doc: doc('imports one such page, and takes nothing away', {
       id: 'restore_state',
-      errors: { 409: 'a member has a version without backups' }
+      errors: { 409: 'others have kept changing the same record' }
     }),
     right: 'administer',
     customers: 'refused',
@@ -413,7 +413,7 @@ export const backupCalls: Declarations<BackupApi> = {
     route: 'POST /backup/report',
     doc: doc('tells the cluster how a backup has ended', {
       id: 'report_backup',
-      errors: { 409: 'a member has a version without backups' }
+      errors: { 409: 'others have kept changing the same record' }
     }),
     right: 'administer',
     customers: 'refused',
@@ -425,7 +425,7 @@ export const backupCalls: Declarations<BackupApi> = {
     route: 'POST /backup/expectation',
     doc: doc('sets how long the cluster waits for a backup before it warns', {
       id: 'expect_backups',
-      errors: { 409: 'a member has a version without backups' }
+      errors: { 409: 'the target is unknown, or others have kept changing the same record' }
     }),
     right: 'administer',
     customers: 'refused',

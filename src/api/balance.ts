@@ -49,14 +49,14 @@ export interface BalanceApi {
   /**
    * What {@link startBalance} would move now. Reads all pins, which takes seconds for each million.
    *
-   * @throws ClusterError `refused` while a balance is running; `older_peers`, `not_ready`
+   * @throws ClusterError `refused` while a balance is running; `not_ready`
    */
   planBalance(options?: BalanceOptions & Abortable): Promise<BalancePlan>
 
   /**
    * Has the leader move copies from full peers to empty ones, until their disks have the same share in use. Returns when that is agreed.
    *
-   * @throws ClusterError `refused` while a balance is running, and if the disks are even; `older_peers`, `no_leader`, `not_ready`
+   * @throws ClusterError `refused` while a balance is running, and if the disks are even; `no_leader`, `not_ready`
    */
   startBalance(options?: BalanceOptions & Signed): Promise<BalanceStatus>
 
@@ -119,7 +119,7 @@ export const balanceCalls: Declarations<BalanceApi> = {
   planBalance: {
     route: 'GET /balance/plan',
     doc: doc('shows what a balance would move', {
-      errors: { 409: 'a balance is running, or a member runs a version that does not support it' }
+      errors: { 409: 'a balance is running' }
     }),
     right: 'administer',
     customers: 'refused',
@@ -130,7 +130,7 @@ export const balanceCalls: Declarations<BalanceApi> = {
   startBalance: {
     route: 'POST /balance',
     doc: doc('starts to move copies from full peers to empty ones', {
-      errors: { 409: 'a balance is running, the disks are even, or a member runs a version that does not support it' }
+      errors: { 409: 'a balance is running, or the disks are even' }
     }),
     right: 'administer',
     customers: 'refused',

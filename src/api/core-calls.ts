@@ -304,7 +304,7 @@ export const coreCalls: Declarations<CoreApi> = {
   },
   invite: {
     route: 'POST /invitations',
-    doc: doc('makes an invitation for one more peer', { errors: { 409: 'a member runs a version without invitations' } }),
+    doc: doc('makes an invitation for one more peer', { errors: { 409: 'the peer is a member, or too many invitations are open' } }),
     right: 'administer',
     customers: 'refused',
     isSigned: true,

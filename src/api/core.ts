@@ -58,7 +58,7 @@ export interface CoreApi {
 
   /**
    * Makes an invitation for one more peer.
-   * @throws ClusterError `older_peers` while a member has a version without invitations; `refused` for a member, and if too many
+   * @throws ClusterError `refused` for a member, and if too many
    *   invitations are open; `invalid`, `no_leader`, `not_ready`
    */
   invite(options?: InviteOptions & Signed): Promise<MadeInvitation>
@@ -76,7 +76,7 @@ export interface CoreApi {
    * Cordons or drains a member, starts its maintenance, or returns it to service. New pins go only to members with the duty `full`.
    *
    * @param options.forMs length of the `maintenance`, after which the duty is `full` again
-   * @throws ClusterError `invalid` for a peer that is not a member, `older_peers`, `no_leader`, `not_ready`
+   * @throws ClusterError `invalid` for a peer that is not a member, `no_leader`, `not_ready`
    */
   setDuty(peer: PeerId, duty: MachineDuty, options?: { forMs?: number | undefined } & Signed): Promise<void>
 
@@ -129,8 +129,7 @@ export interface CoreApi {
    * change does not affect the others.
    *
    * @param options.key an idempotency key, valid for a day on any peer: changes that a call with the same key has made are not repeated
-   * @throws ClusterError `refused` if the key belongs to a call with other changes; with a key, `older_peers` while a member does not
-   * support keys; `not_ready`
+   * @throws ClusterError `refused` if the key belongs to a call with other changes; `not_ready`
    */
   changePins(
     changes: AsyncIterable<WishedChange>,

@@ -157,7 +157,7 @@ export interface CustomersApi {
   /**
    * Makes a token with limited rights, valid at all ports of all peers.
    * @param name unique among the tokens of the cluster
-   * @throws ClusterError `older_peers` while a member has a version without tokens; `refused` if the name is taken; `invalid`, `no_leader`,
+   * @throws ClusterError `refused` if the name is taken; `invalid`, `no_leader`,
    *   `not_ready`
    */
   addToken(name: string, options?: TokenOptions & Signed): Promise<MadeToken>
@@ -171,7 +171,7 @@ export interface CustomersApi {
   /**
    * Changes the right, the expiry or the limits of a token in one step. They apply from its next call on, also on open connections. Returns
    * when the reachable members have confirmed it.
-   * @throws ClusterError `refused` if there is no such token, or it is being removed; `older_peers`, `invalid`, `no_leader`, `not_ready`
+   * @throws ClusterError `refused` if there is no such token, or it is being removed; `invalid`, `no_leader`, `not_ready`
    */
   changeToken(name: string, options: TokenEdit & Signed): Promise<ChangedToken>
 
@@ -183,7 +183,7 @@ export interface CustomersApi {
    * Yields progress; the last item has `done`. If the call is interrupted, the token stays listed, and a repeated call continues.
    *
    * @param options.isTrial a dry run: only checks whether it is possible, and counts the pins
-   * @throws ClusterError `refused` if there is no such token, or another one has the same prefix; `older_peers`, `no_leader`, `not_ready`
+   * @throws ClusterError `refused` if there is no such token, or another one has the same prefix; `no_leader`, `not_ready`
    */
   removeCustomer(name: string, options?: { readonly isTrial?: boolean | undefined } & Signed): AsyncIterable<CustomerRemoval>
 
@@ -324,7 +324,7 @@ export const customersCalls: Declarations<CustomersApi> = {
     route: 'POST /tokens',
     doc: doc('makes a token', {
       id: 'add_token',
-      errors: { 409: 'there is a token with this name, or a member has a version without tokens' }
+      errors: { 409: 'there is a token with this name' }
     }),
     right: 'administer',
     customers: 'refused',
@@ -352,7 +352,7 @@ export const customersCalls: Declarations<CustomersApi> = {
     route: 'POST /tokens/:name',
     doc: doc('changes the right, the expiry or the limits of a token', {
       id: 'change_token',
-      errors: { 409: 'there is no such token, it is being removed, or a member has a version that cannot change tokens' }
+      errors: { 409: 'there is no such token, or it is being removed' }
     }),
     right: 'administer',
     customers: 'refused',
@@ -377,7 +377,7 @@ export const customersCalls: Declarations<CustomersApi> = {
     route: 'POST /tokens/:name/rotate',
     doc: doc('gives a token a new secret', {
       id: 'rotate_token',
-      errors: { 409: 'there is no such token, it is being removed, or a member has a version that cannot change tokens' }
+      errors: { 409: 'there is no such token, or it is being removed' }
     }),
     right: 'administer',
     customers: 'refused',

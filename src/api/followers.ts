@@ -149,7 +149,7 @@ export interface FollowersApi {
   /**
    * Publishes pins as a list that the cluster signs, so that anyone can hold copies. Publishing an existing name replaces its options and
    * keeps its link. The first list is ready once the sizes of all pins have been looked up, usually within seconds.
-   * @throws ClusterError `older_peers` while a member has a version without this feature; `refused` if no peer has a port for followers;
+   * @throws ClusterError `refused` if no peer has a port for followers;
    * `invalid`, `no_leader`, `not_ready`
    */
   publish(name: string, options?: PublishOptions & Signed): Promise<Publication>
@@ -279,7 +279,7 @@ export const followersCalls: Declarations<FollowersApi> = {
     route: 'POST /publications/:name',
     doc: doc('publishes pins, so that followers can hold copies', {
       id: 'publish',
-      errors: { 409: 'no peer has a port for followers, or a member has a version without published pinsets' }
+      errors: { 409: 'no peer has a port for followers' }
     }),
     right: 'administer',
     customers: 'refused',

@@ -205,7 +205,7 @@ export interface NameCall extends Scoped, Signed {
 
 /**
  * The calls about names. `name` is a label, which may lack the caller's prefix, or an IPNS name. Changes can fail with ClusterError
- * `invalid`, `refused`, `unauthorized`, `no_leader`, `not_ready`, and `older_peers` while a member has a version without names.
+ * `invalid`, `refused`, `unauthorized`, `no_leader` and `not_ready`.
  */
 export interface NamesApi {
   /** By label. @param options.withRemoved also removed names, whose keys are kept @throws ClusterError `not_ready` */
@@ -414,7 +414,7 @@ export const namesCalls: Declarations<NamesApi & RemovedNamesApi> = {
     doc: doc('pins content, waits for its copies, and makes it the current version of a name', {
       id: 'set_name',
       errors: {
-        409: 'the label or a domain is taken, or a member has a version without names; or fewer peers than the minimum can take the pin'
+        409: 'the label or a domain is taken, or fewer peers than the minimum can take the pin'
       }
     }),
     right: 'pin',
@@ -432,7 +432,7 @@ export const namesCalls: Declarations<NamesApi & RemovedNamesApi> = {
     route: 'POST /names/check',
     doc: doc('checks whether a name could be set, and changes nothing', {
       id: 'check_name',
-      errors: { 409: 'the label or a domain is taken, or a member has a version without names' }
+      errors: { 409: 'the label or a domain is taken' }
     }),
     right: 'pin',
     customers: 'scoped',
@@ -504,7 +504,7 @@ export const namesCalls: Declarations<NamesApi & RemovedNamesApi> = {
     route: 'POST /names/import',
     doc: doc('creates a name with an existing key', {
       id: 'import_name',
-      errors: { 409: 'the label or a domain is taken, or a member has a version without names' }
+      errors: { 409: 'the label or a domain is taken' }
     }),
     right: 'pin',
     customers: 'scoped',
@@ -539,7 +539,7 @@ export const namesCalls: Declarations<NamesApi & RemovedNamesApi> = {
     route: 'POST /names/track',
     doc: doc('pins each new version of a name of somebody else', {
       id: 'track_name',
-      errors: { 409: 'the label or a domain is taken, or a member has a version without names' }
+      errors: { 409: 'the label or a domain is taken' }
     }),
     right: 'administer',
     customers: 'refused',

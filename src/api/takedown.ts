@@ -119,7 +119,7 @@ export interface TakedownApi {
    * that is. A repeated call replaces the reason.
    *
    * @throws ClusterError `invalid` for an inline CID, the empty file and the empty folder; `refused` if there are too many rules;
-   * `older_peers` while a member has a version without deny rules; `no_leader`, `not_ready`
+   * `no_leader`, `not_ready`
    */
   deny(cid: Cid, options: { readonly reason: string } & Signed): Promise<DenyRule>
 
@@ -260,7 +260,7 @@ export const takedownCalls: Declarations<TakedownApi> = {
     route: 'POST /deny/:cid',
     doc: doc('takes the CID down, with all pins that contain it', {
       id: 'deny',
-      errors: { 409: 'there are too many rules, or a member has a version without deny rules' }
+      errors: { 409: 'there are too many rules' }
     }),
     right: 'administer',
     customers: 'refused',

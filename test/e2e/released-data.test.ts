@@ -159,7 +159,6 @@ describe('a full-stop upgrade', { concurrency: true }, () => {
           ]
         )
 
-      // With a delay, no request expires before the peers know of each other that they have the trash.
       await world.upgrade({ CLUSTER_FLOTILLA_UNPINDELAY: '1h' })
       await requireOwners(0)
       const requests = Array.from({ length: 1_000 }, (_, number): PinRequest => {

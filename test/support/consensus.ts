@@ -112,7 +112,6 @@ export class TestPeers implements AsyncDisposable {
         }
       },
       pinset,
-      capabilities: { require: () => {} },
       nowMs: () => this.nowMs,
       time: timeOf(() => this.nowMs),
       isAlive: peer => rpc.isConnected(peer),

@@ -91,7 +91,6 @@ export class EtcdPeers implements AsyncDisposable {
         }
       },
       pinset,
-      capabilities: { require: () => {} },
       nowMs: () => Date.now(),
       time: timeOf(() => Date.now()),
       isAlive: peer => rpc.isConnected(peer),

@@ -139,7 +139,7 @@ export class Members implements AsyncDisposable {
       },
       { replicationMin: 1, replicationMax: 1 }
     )
-    const relocator = new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState })
+    const relocator = new Relocator({ pins, pinset, verifier, candidates, rowsMax: 124, requireState })
     const view = new CopiesView({ rpc, clock })
     listExceptions.serve(rpc, async () => {
       const { applied } = consensus.status()
@@ -220,7 +220,7 @@ export class Members implements AsyncDisposable {
     )
     if (hasRepinner) this.#tasks.spawn(clock, repinner.worker)
     const transfer = new ExportImport(
-      { ...withoutFeatures, time: timeOf(), canBatch: () => false, consensus, pinset, clock, candidates, requireState },
+      { ...withoutFeatures, time: timeOf(), consensus, pinset, clock, candidates, requireState },
       { min: 1, max: 1 }
     )
     return { id, peer, kubo, pins, transfer, removal, repinner }

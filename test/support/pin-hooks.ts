@@ -23,15 +23,13 @@ export function trashHook(removals: Removals, onUntrashed: TrashHook['onUntrashe
   return { removalOf: (...call) => removals.of(...call), onUntrashed }
 }
 
-export const entryLimits: PinsParts['entryLimits'] = () => ({ changesMax: 124, rowsMax: 124 })
-
 /** A cluster without tokens, deny rules, names or a trash. */
 export const withoutFeatures = {
   hooks: pinHooks(),
   prefixOf: () => undefined,
   isUnder: () => false,
   completeHolders: async () => [],
-  entryLimits
+  rowsMax: 124
 }
 
 export const idleTracker: PinsParts['tracker'] = {

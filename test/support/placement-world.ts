@@ -272,7 +272,6 @@ export class PlacementWorld implements Disposable {
       emit: () => {},
       consensus,
       pinset,
-      capabilities: { require: () => {} },
       time: timeOf(() => clock.wallMs()),
       requireState: () => {}
     })
@@ -384,7 +383,7 @@ export class PlacementWorld implements Disposable {
         estimateMissing: async ({ cid }, peers) => new Map(peers.map(peer => [peer, this.missingBytes(cid, peer)])),
         pinset,
         replacer,
-        relocator: new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState: () => {} }),
+        relocator: new Relocator({ pins, pinset, verifier, candidates, rowsMax: 124, requireState: () => {} }),
         space: new ExpectedSpace({ candidates, clock }, { reportLagMs: 4_000 }),
         view,
         rpc,
@@ -399,7 +398,7 @@ export class PlacementWorld implements Disposable {
       },
       this.#settings
     )
-    const record = new BalanceRecord({ consensus, pinset, capabilities: { require: () => {} }, ...shared })
+    const record = new BalanceRecord({ consensus, pinset, ...shared })
     const balancing = { record, pinset, view, candidates, clock, nowMs: () => Math.round(clock.wallMs()), ...shared }
     const all = this.members
     async function* repositories() {

@@ -29,6 +29,8 @@ export interface TestClusterOptions {
   readonly settings?: Partial<PeerSettings>
   /** The `service.json` of each peer. No port is opened. */
   readonly files?: readonly object[]
+  /** Default: a minute, so that no election ever happens. */
+  readonly electionMs?: number
   /** The wall clock of each peer, by its number. It has no effect on timers. */
   readonly wallMs?: (number: number) => number
   /** Called with each Kubo before its peer starts. */
@@ -92,11 +94,15 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     notify: undefined
   }
   const members: Member[] = []
+  const stopped = new Set<Peer>()
   const untilComplete = (): Promise<boolean> =>
     until('the peers know each other', () => {
       // A peer reports at once over a new link, and otherwise only after half a second.
       io.announceLinks()
-      return isComplete(members)
+      return isComplete(
+        members.filter(({ peer }) => !stopped.has(peer)),
+        members.length
+      )
     })
   for (const [number, id] of kuboIds.slice(0, peers).entries()) {
     const kubo = opened.use(await FakeKubo.start({ id }))
@@ -104,6 +110,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     for (const other of kuboIds.slice(0, peers)) if (other !== id) kubo.connections.add(other)
     prepare?.(kubo, number)
     const settings = { ...settingsOf(number, kubo, folder, options.files?.[number]), ...options.settings }
+    if (options.electionMs !== undefined) Object.assign(settings.raft.timing, { electionMs: options.electionMs })
     await mkdir(settings.dataFolder, { recursive: true })
     const clock: Clock = Object.assign(Object.create(parts.clock), number > 0 && { wallMs: () => wallMs(number) })
     const start = async (): Promise<void> => {
@@ -116,7 +123,11 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
         await start()
         await untilComplete()
       }
-      members[number] = { peer, kubo, store, stop: async () => dispose(), restart }
+      const stop = async (): Promise<void> => {
+        stopped.add(peer)
+        await dispose()
+      }
+      members[number] = { peer, kubo, store, stop, restart }
     }
     await start()
     opened.defer(() => members[number]?.stop())
@@ -178,11 +189,12 @@ export function settingsOf(number: number, kubo: FakeKubo, folder: string, file:
   return { ...settings, proxyKubo: null }
 }
 
-async function isComplete(members: readonly Member[]): Promise<boolean> {
+/** @param members those that run */
+async function isComplete(members: readonly Member[], total: number): Promise<boolean> {
   const overviews = await Promise.all(members.map(({ peer }) => peer.overview()))
   return overviews.every(({ peers, voters }) => {
     const ready = peers.filter(({ freeBytes, recordsAgeMs }) => freeBytes !== null && recordsAgeMs !== null)
-    return ready.length === members.length && voters === members.length
+    return ready.length >= members.length && voters === total
   })
 }
 

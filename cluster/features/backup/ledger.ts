@@ -4,7 +4,6 @@ import type { SavedKind, SavedState } from '../../../src/api/backup.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../events/events.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import { compareAndSwap } from '../../peers/compare-and-swap.ts'
 import { encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -13,7 +12,6 @@ import { type AgreedBackups, backupTable, originsMax, type Restore, restoresMax 
 export interface LedgerParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'status'>
   readonly pinset: Pick<Pinset, 'table'>
-  readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   /** Cluster time, in whole Unix milliseconds. */
   readonly nowMs: () => number
   /** @throws ClusterError `not_ready` */
@@ -32,10 +30,10 @@ export class BackupLedger {
     this.#parts = parts
   }
 
-  /** Gives the cluster an origin if it has none. The row cannot be agreed until every member has reported the capability. */
+  /** Gives the cluster an origin if it has none. */
   async agreeOnOrigin(options: Abortable): Promise<void> {
-    const { pinset, capabilities } = this.#parts
-    if (pinset.table(backupTable) === null && capabilities.has(backupTable)) await this.change(row => row, options)
+    const { pinset } = this.#parts
+    if (pinset.table(backupTable) === null) await this.change(row => row, options)
   }
 
   /** {@link SavedState.origins}. Until an origin is agreed, the id of the cluster takes its place. */
@@ -80,12 +78,11 @@ export class BackupLedger {
     await this.change(row => ({ ...row, restores: withRestore(row.restores, added) }), options)
   }
 
-  /** Agrees on `edit` of the row as it is then. @throws ClusterError `older_peers`, `conflict`, `no_leader`, `not_ready` */
+  /** Agrees on `edit` of the row as it is then. @throws ClusterError `conflict`, `no_leader`, `not_ready` */
   async change(edit: (row: AgreedBackups) => AgreedBackups, { signal }: Abortable): Promise<void> {
-    const { consensus, pinset, capabilities, requireState } = this.#parts
+    const { consensus, pinset, requireState } = this.#parts
     requireState()
     const prepare = () => {
-      capabilities.require(backupTable, 'the cluster keeps track of backups')
       const before = pinset.table(backupTable) ?? firstRow()
       const change = { ...edit(before), revision: before.revision + 1 }
       return encodeOperation(tableOperation(backupTable, change))

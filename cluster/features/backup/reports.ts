@@ -10,7 +10,7 @@ import { backupTable } from './backup-table.ts'
 import type { BackupLedger, LedgerParts } from './ledger.ts'
 import { type AgreedTarget, completeAtAfter, runOf, targetTable, withReport } from './target-table.ts'
 
-export interface ReportsParts extends Pick<LedgerParts, 'pinset' | 'capabilities' | 'nowMs' | 'emit'> {
+export interface ReportsParts extends Pick<LedgerParts, 'pinset' | 'nowMs' | 'emit'> {
   readonly ledger: Pick<BackupLedger, 'change'>
   readonly rows: Pick<RowWriter, 'change'>
 }
@@ -28,13 +28,13 @@ export class Reports {
   }
 
   async report(report: BackupReport, { author, signal }: Signed = {}): Promise<void> {
-    const { ledger, rows, capabilities, nowMs, emit } = this.#parts
+    const { ledger, rows, nowMs, emit } = this.#parts
     const { scope, command, target, targetId } = report
     if (!/^(folder|s3:\/\/[\w.-]{0,63})$/i.test(target)) throw invalid('the target of a backup is "folder", or s3:// and a bucket')
     requireTargetId(targetId)
     if (scope === 'limited' && command === undefined) return
     const last = runOf(report, nowMs())
-    if (targetId !== undefined && capabilities.has(targetTable)) {
+    if (targetId !== undefined) {
       await rows.change(targetTable, targetId, row => withReport(row, report, last.endedAt), { signal })
       const ranked = this.#latestFirst().toSorted(([, one], [, other]) => Number(one.saved === null) - Number(other.saved === null))
       for (const [id] of ranked.slice(targetsMax)) await rows.change(targetTable, id, () => undefined, { signal })
@@ -67,8 +67,7 @@ export class Reports {
   }
 
   async #changeKnown(id: string, edit: (row: AgreedTarget) => AgreedTarget | undefined, options: Abortable): Promise<void> {
-    const { rows, capabilities } = this.#parts
-    capabilities.require(targetTable, 'the cluster follows each backup target')
+    const { rows } = this.#parts
     if (!(await rows.change(targetTable, id, row => row && edit(row), options)))
       throw refused(`the cluster knows no backup target with the id ${id}: "flotilla health --json" lists those that it knows`)
   }

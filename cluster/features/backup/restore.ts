@@ -32,13 +32,13 @@ import { SigningKey } from '../ipns/keys.ts'
 import type { Names } from '../names/names.ts'
 import { denyRuleOf, denyTable } from '../takedown/deny-table.ts'
 import type { Rules } from '../takedown/rules.ts'
-import { backupTable, originsMax } from './backup-table.ts'
+import { originsMax } from './backup-table.ts'
 import type { BackupLedger, LedgerParts } from './ledger.ts'
 import { conflict, marginMs, type Outcome, present, RestoreCall, raised, restored, signerOf } from './restore-items.ts'
 import { NameRestore } from './restore-name.ts'
 import { prepareRow, type RowRestoreParts } from './saved-rows.ts'
 
-export interface RestoreParts extends Omit<LedgerParts, 'pinset'>, Pick<RowRestoreParts, 'objectionToRow'> {
+export interface RestoreParts extends Omit<LedgerParts, 'pinset'>, Pick<RowRestoreParts, 'objectionToRow' | 'capabilities'> {
   readonly pinset: Pick<Pinset, 'tokens' | 'table' | 'tables' | 'count' | 'trashCounts'>
   readonly marks: Pick<Marks, 'since' | 'adopt'>
   readonly ledger: BackupLedger
@@ -72,15 +72,13 @@ export class Restoration {
   }
 
   async run(): Promise<readonly RestoredItem[]> {
-    const { consensus, capabilities, ledger, marks, requireState, emit } = this.#parts
+    const { consensus, ledger, marks, requireState, emit } = this.#parts
     const { isTrial, completes = [], author, signal } = this.#call.options
     const steps = this.#steps()
     requireState()
     await consensus.readBarrier({ signal })
     const { marksSince } = this.#call.page
-    // Pins are restored even while the capability is missing, so this comes first.
     if (!isTrial && marksSince !== undefined) await marks.adopt(marksSince, { signal })
-    capabilities.require(backupTable, 'tokens, deny rules, published pinsets and names can be restored')
     if (!isTrial) await this.#raiseListSequence()
     const items: RestoredItem[] = []
     try {

@@ -12,7 +12,7 @@ import { conflict, type Outcome, present, type RestoreCall, restored } from './r
 
 export interface RowRestoreParts {
   readonly pinset: Pick<Pinset, 'table' | 'tables'>
-  readonly capabilities: Pick<Capabilities, 'has'>
+  readonly capabilities: Pick<Capabilities, 'allows'>
   readonly rows: Pick<RowWriter, 'change'>
   /** @returns the end of the sentence "The row was left out, because …", if its feature refuses it */
   readonly objectionToRow: (table: GenericTable, value: unknown, author: Author | undefined) => string | undefined
@@ -40,7 +40,7 @@ export function prepareRow(
     // The ledger's kinds are a released format. A restore completes `list` at its very end, when all rows were offered too.
     const removal = call.removal('list', { createdAt: call.page.takenAt })
     if (removal) return removal
-    if (!capabilities.has(table)) return conflict('was left out, because not every member has reported that it knows this table')
+    if (!capabilities.allows(table)) return conflict('was left out, because not every member has reported that it knows this table')
     const objection = objectionToRow(table, value, call.options.author)
     if (objection !== undefined) return conflict(`was left out, because ${objection}`)
     if (call.options.isTrial) return restored

@@ -132,7 +132,6 @@ export class BalanceCalls {
   async #survey({ includesOlder, signal }: BalanceOptions & Abortable) {
     const { record, nameOf, nowMs, requireState } = this.#parts
     requireState()
-    record.requireFeature()
     this.#requireNone()
     const candidates = await measuredMembers(this.#parts, { signal })
     const last = record.row

@@ -29,7 +29,7 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
   const { candidates, roster, capabilities, nowMs } = core.peers
   const { view, repositories, measure, grace, replacer } = core.copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
-  const record = new BalanceRecord({ ...shared, consensus, capabilities })
+  const record = new BalanceRecord({ ...shared, consensus })
   const reportedMs = (): readonly number[] => candidates().flatMap(({ id }) => marksSection.of(monitor.of(id)?.report) ?? [])
   const marks = new Marks({ store, pinset, capabilities, isReady: () => consensus.isReady, reportedMs, nowMs })
   const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })

@@ -2,7 +2,6 @@
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { BalancedPeer, BalanceStatus, PeerId } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import { compareAndSwap } from '../../peers/compare-and-swap.ts'
 import { encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -12,7 +11,6 @@ import { type AgreedBalance, balanceTable, type Disk, reasonLengthMax } from './
 export interface BalanceRecordParts {
   readonly consensus: Pick<Consensus, 'propose'>
   readonly pinset: Pick<Pinset, 'table'>
-  readonly capabilities: Pick<Capabilities, 'require'>
   readonly nameOf: (peer: PeerId) => string
 }
 
@@ -57,22 +55,16 @@ export class BalanceRecord {
     }
   }
 
-  /** @throws ClusterError `older_peers` */
-  requireFeature(): void {
-    this.#parts.capabilities.require(balanceTable, 'copies can be balanced')
-  }
-
   /**
    * @param edit is called again if the row was changed meanwhile. `undefined` leaves it as it is
    * @returns whether the row was changed
-   * @throws ClusterError `older_peers`, `no_leader`, `conflict`
+   * @throws ClusterError `no_leader`, `conflict`
    */
   async change(edit: (row: AgreedBalance | null) => Omit<AgreedBalance, 'revision'> | undefined, { signal }: Abortable): Promise<boolean> {
     const prepare = () => {
       const { row } = this
       const next = edit(row)
       if (next === undefined) return undefined
-      this.requireFeature()
       const change = { ...next, reason: next.reason.slice(0, reasonLengthMax).toWellFormed(), revision: (row?.revision ?? 0) + 1 }
       return encodeOperation(tableOperation(balanceTable, change))
     }

@@ -9,7 +9,6 @@ import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../events/events.ts'
 import { endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import type { RowWriter } from '../../peers/row-writer.ts'
 import { describeChange, type KeyChange, keyChangesOf, withChanges } from './config-edits.ts'
 import { policyNotes } from './config-health.ts'
@@ -21,7 +20,6 @@ export interface ConfigCallsParts {
   readonly consensus: Pick<Consensus, 'readBarrier' | 'members'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly rows: Pick<RowWriter, 'change'>
-  readonly capabilities: Pick<Capabilities, 'require' | 'has'>
   readonly guard: LockoutGuard
   readonly current: () => ReadConfig
   readonly members: () => readonly MemberConfig[]
@@ -85,7 +83,6 @@ export class ConfigCalls {
   #checkedRow(before: StoredConfig, changes: readonly KeyChange[]): StoredConfig | undefined {
     const { keys } = this.#settings
     const after = withChanges(before, changes, keys)
-    this.#parts.capabilities.require(configTable, 'a setting can be changed for the whole cluster')
     if (changes.some(({ path }) => path === keys.isTokenRequired.path)) this.#parts.guard.checkPolicy(readConfig(after, keys).policy)
     return Object.keys(after).length === 0 ? undefined : after
   }

@@ -24,7 +24,7 @@ export interface ConfigFeature extends Feature<ConfigApi> {
 export function buildConfig(core: Core): ConfigFeature {
   const { clock, log, pinset, network, rows, emit } = core
   const { consensus, engine } = core.agreed
-  const { capabilities, nowMs } = core.peers
+  const { nowMs } = core.peers
   const settings = core.settings.policy
   const { keys } = settings
   const current = cachedConfig(core)
@@ -32,7 +32,7 @@ export function buildConfig(core: Core): ConfigFeature {
   const { report, worker } = buildReport(core, current)
   const members = () => reportingMembers(core, report())
   const guard = new LockoutGuard({ consensus, pinset, keys, policy, members, nowMs })
-  const calls = new ConfigCalls({ consensus, rpc: network, rows, capabilities, guard, current, members, emit }, settings)
+  const calls = new ConfigCalls({ consensus, rpc: network, rows, guard, current, members, emit }, settings)
   return {
     api: {
       config: async () => calls.list(),

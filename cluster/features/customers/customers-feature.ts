@@ -27,11 +27,11 @@ export function buildCustomers(
 ): CustomersFeature {
   const { self, clock, network, pinset, pins, changes, owners, ipfs, copies, health, tasks, emit } = core
   const { consensus, requireState } = core.agreed
-  const { capabilities, nowMs, time } = core.peers
+  const { nowMs, time } = core.peers
   const usage = buildUsage(core)
   const keptVersions = buildKeptVersions(core)
   const quotas = new Quotas({ pinset, usage, keptVersions, sizes: ipfs.sizes, clock, expire: options => pins.expire(options) })
-  const tokens = new Tokens({ self, consensus, pinset, capabilities, quotas, rpc: network, clock, nowMs, time, requireState, emit })
+  const tokens = new Tokens({ self, consensus, pinset, quotas, rpc: network, clock, nowMs, time, requireState, emit })
   const pinsUnder = async (prefix: string) => (await usage.of(prefix)).pins
   const removal: CustomerRemovalParts = {
     tokens,

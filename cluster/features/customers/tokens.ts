@@ -29,7 +29,6 @@ import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../events/events.ts'
 import { endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import type { DeadlineTime } from '../../reports/cluster-time.ts'
 import { decodeResult, encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -42,7 +41,6 @@ export interface TokensParts {
   readonly self: PeerId
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier' | 'members' | 'status'>
   readonly pinset: Pick<Pinset, 'tokens' | 'table'>
-  readonly capabilities: Pick<Capabilities, 'require'>
   readonly quotas: Pick<Quotas, 'use'>
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly clock: Clock
@@ -88,9 +86,9 @@ export class Tokens {
     this.#lastUsed.set(name, this.#parts.clock.wallMs())
   }
 
-  /** @throws ClusterError `older_peers`, `refused`, `invalid`, `no_leader`, `not_ready` */
+  /** @throws ClusterError `refused`, `invalid`, `no_leader`, `not_ready` */
   async add(name: string, { author, signal, ...options }: TokenOptions & Signed = {}): Promise<MadeToken> {
-    const { pinset, capabilities, time, requireState, emit } = this.#parts
+    const { pinset, time, requireState, emit } = this.#parts
     requireState()
     await time.awaitClocks({ signal })
     const { may = 'pin', prefix = '', forMs, pinsMax = null, bytesMax = null, copiesMax } = options
@@ -99,8 +97,6 @@ export class Tokens {
     const createdBy = (author?.name ?? '').slice(0, 200)
     const expireAt = expiryOf(forMs ?? null, createdAt)
     const token = checkedToken({ name, hash, may, prefix, expireAt, pinsMax, bytesMax, copiesMax, createdAt, createdBy })
-    capabilities.require('tokens', 'a token can be made')
-    if (copiesMax !== undefined) capabilities.require('trash', 'the copies of a token can be limited')
     if (pinset.tokens.byName.size >= tokensMax)
       throw refused(`there are ${tokensMax} tokens: "flotilla token rm" ends those that are not needed`)
     const change: TokenChange = copiesMax === undefined ? { verb: 'add', token } : { verb: 'swap', name, basedOn: null, token }
@@ -135,7 +131,7 @@ export class Tokens {
     return this.#listed(this.#named(name))
   }
 
-  /** @throws ClusterError `refused`, `invalid`, `older_peers`, `conflict`, `no_leader`, `not_ready` */
+  /** @throws ClusterError `refused`, `invalid`, `conflict`, `no_leader`, `not_ready` */
   async change(name: string, { author, signal, ...edit }: TokenEdit & Signed): Promise<ChangedToken> {
     const { may, forMs, pinsMax, bytesMax, copiesMax, endsGrace } = edit
     if (!endsGrace && [may, forMs, pinsMax, bytesMax, copiesMax].every(value => value === undefined))
@@ -150,7 +146,7 @@ export class Tokens {
       ...(copiesMax !== undefined && { copiesMax: copiesMax ?? undefined }),
       ...((endsGrace || graceUntil(present, time.passedMs()) === null) && { previous: undefined })
     })
-    const { before, token, index } = await this.#swap(name, edited, { what: 'a token can be changed', signal })
+    const { before, token, index } = await this.#swap(name, edited, { signal })
     const differences = differencesOf(before, token, this.#parts.nowMs())
     if (differences.length > 0) this.#parts.emit('token changed', `the token ${name} was changed: ${differences.join(', ')}`, { author })
     const unconfirmed = await this.#unconfirmed(index, { signal })
@@ -167,7 +163,7 @@ export class Tokens {
       const previous = graceMs === 0 ? undefined : { hash: present.hash, until: this.#parts.time.latestMs() + Math.round(graceMs) }
       return { ...requireNotRemoving(present), hash, previous }
     }
-    const { token, index } = await this.#swap(name, rotated, { what: 'a token can get a new secret', signal })
+    const { token, index } = await this.#swap(name, rotated, { signal })
     const old = token.previous ? `is valid until ${formatTime(token.previous.until)}` : 'has ended'
     this.#parts.emit('token rotated', `the token ${name} has a new secret, and the previous one ${old}`, { author })
     const unconfirmed = await this.#unconfirmed(index, { signal })
@@ -198,7 +194,7 @@ export class Tokens {
       check(present)
       return isTrial || present.hash === removingHash ? present : { ...present, hash: removingHash, previous: undefined, expireAt: nowMs }
     }
-    const { before, token, index } = await this.#swap(name, ended, { what: 'a token can be removed with its pins', signal })
+    const { before, token, index } = await this.#swap(name, ended, { signal })
     if (token !== before) this.#parts.emit('token ended', `the token ${name} was ended, and its pins are being removed`, { author })
     return { token, unconfirmed: isTrial ? [] : await this.#unconfirmed(index, { signal }) }
   }
@@ -215,20 +211,19 @@ export class Tokens {
     return { expireAt, pinsMax, bytesMax, copiesMax, pins, bytes, unsizedPins: unsized, graceUntil: graceUntil(token, nowMs()) }
   }
 
-  /** Agrees on `edit` of the token as it is then. @param options.what see `Capabilities.require` */
+  /** Agrees on `edit` of the token as it is then. */
   async #swap(
     name: string,
     edit: (present: AgreedToken, nowMs: number) => AgreedToken,
-    { what, signal }: { readonly what: string } & Abortable
+    { signal }: Abortable
   ): Promise<{ readonly before: AgreedToken; readonly token: AgreedToken; readonly index: number }> {
-    const { consensus, capabilities, nowMs, time, requireState } = this.#parts
+    const { consensus, nowMs, time, requireState } = this.#parts
     requireState()
     await time.awaitClocks({ signal })
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       await consensus.readBarrier({ signal })
       const before = this.#named(name)
       const token = checkedToken(edit(before, nowMs()))
-      capabilities.require('trash', what)
       if (token === before) return { before, token, index: consensus.status().applied }
       const { isDone, index } = await this.#change({ verb: 'swap', name, basedOn: digestOf(before), token }, { signal })
       if (isDone) return { before, token, index }

@@ -36,7 +36,7 @@ export function buildFollowers(
   const { consensus, members, isLeader, requireState } = agreed
   const { kubo, informer } = ipfs
   const pace = { ...defaults, ...settings.publishing }
-  const { capabilities, nowMs } = peers
+  const { nowMs } = peers
   const monotonicMs = () => clock.monotonicMs()
   const block = (cid: Cid, options: { bytesMax: number } & Abortable) => kubo.blocks.get(cid, options)
   const followers = new Followers({ nowMs: () => clock.wallMs(), settleMs: Math.min(settleMs, pace.roundMs / 2) })
@@ -60,7 +60,7 @@ export function buildFollowers(
     }
   }
   const builder = new ListBuilder({ pinset: checkedPins, block, sizeOf, requireKubo: options => kubo.id(options), clock })
-  const shared = { consensus, rpc: network, pinset, capabilities, blocks: kubo.blocks, isLeader, nowMs, requireState, emit, clock, log }
+  const shared = { consensus, rpc: network, pinset, blocks: kubo.blocks, isLeader, nowMs, requireState, emit, clock, log }
   const publisher = new Publisher({ ...shared, records, catalogue, followers, pinner, gateways, builder, restoredLists }, pace)
   const kubos = () => {
     const others = members().flatMap(peer => (peer === self ? [] : [monitor.of(peer)?.report.ipfsAddresses ?? []]))

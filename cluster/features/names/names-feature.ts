@@ -138,10 +138,7 @@ function buildNameCalls(core: Core, { ipns, denials, trash: { trash } }: Needs, 
       owners,
       clock,
       emit,
-      async requireWritable({ signal }) {
-        await agreed.requireFresh({ consistency: 'linearizable', signal })
-        peers.capabilities.require(nameTable, 'names can be used')
-      },
+      requireWritable: ({ signal }) => agreed.requireFresh({ consistency: 'linearizable', signal }),
       wait: copies.wait,
       resolve: (path, options) => resolvePath(paths, path, options),
       memberWithKey: (label, options) => memberWithKey(memberKubos, label, options),

@@ -22,7 +22,6 @@ import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../events/events.ts'
 import { bytes, endpoint, tuple } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import type { Owners } from '../../pins/owners.ts'
 import { decodeResult, encodeOperation, tableOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -37,7 +36,6 @@ export interface RulesParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'get' | 'table' | 'trash'>
-  readonly capabilities: Pick<Capabilities, 'require'>
   readonly members: () => readonly { readonly id: PeerId; readonly name: string; readonly isAlive: boolean }[]
   readonly search: BlockSearch
   readonly owners: Pick<Owners, 'ownersOf'>
@@ -93,11 +91,10 @@ export class Rules {
   }
 
   async add(cid: Cid, { reason, author, signal }: { readonly reason: string } & Signed): Promise<DenyRule> {
-    const { pinset, capabilities, nowMs, emit } = this.#parts
+    const { pinset, nowMs, emit } = this.#parts
     requireDeniable(cid)
     requireReason(reason)
     await this.#enter({ signal })
-    capabilities.require(denyTable, 'content can be denied')
     const before = denyRuleOf(pinset, cid)
     if (before === undefined && pinset.table(denyTable).size >= denyRulesMax)
       throw refused(`there are ${denyRulesMax} deny rules, and no more are possible: "flotilla deny rm" removes one`)
@@ -110,11 +107,10 @@ export class Rules {
   }
 
   async remove(cid: Cid, { author, signal }: Signed = {}): Promise<void> {
-    const { pinset, capabilities, emit } = this.#parts
+    const { pinset, emit } = this.#parts
     await this.#enter({ signal })
     const rule = denyRuleOf(pinset, cid)
     if (rule === undefined) throw refused(`there is no deny rule for ${cid}: "flotilla deny ls" lists them`)
-    capabilities.require(denyTable, 'a deny rule can be removed')
     await this.#agree(cid, null, { signal })
     emit('deny rule removed', `${rule.cid} is no longer denied`, { author })
   }

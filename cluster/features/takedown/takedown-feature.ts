@@ -31,7 +31,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
   const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit, tasks, log } = core
   const { consensus, requireState } = core.agreed
   const { kubo, records, tracker, oldVersions, isRecorded } = core.ipfs
-  const { capabilities, nowMs, roster } = core.peers
+  const { nowMs, roster } = core.peers
   const remainders = new Remainders({
     self,
     pinset,
@@ -89,7 +89,6 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
     rpc,
     consensus,
     pinset,
-    capabilities,
     members,
     search,
     owners,

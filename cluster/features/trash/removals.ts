@@ -3,7 +3,6 @@ import { randomInt } from 'node:crypto'
 import { refused } from '../../../src/errors.ts'
 import { isStaged, withRequests } from '../../../src/pin-requests.ts'
 import type { Pin } from '../../../src/types.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import type { RemovalCause } from '../../pins/pin-hooks.ts'
 import type { Edit } from '../../pins/request-edits.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -13,7 +12,6 @@ import type { Removal } from '../../state/tables/trash.ts'
 
 export interface RemovalsParts {
   readonly pinset: Pick<Pinset, 'trashCounts'>
-  readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   /** `flotilla.unpin_delay`, in milliseconds. */
   readonly delayMs: () => number
   /** `ClusterTime.latestMs`, because both the hold and the life of a row start at its stamp. */
@@ -35,17 +33,15 @@ export class Removals {
   }
 
   /**
-   * @returns `undefined` if nothing is removed, or if a member has a version without the trash
-   * @throws ClusterError `older_peers` or `refused` if the content would have to be held, and cannot be
+   * @returns `undefined` if nothing is removed
+   * @throws ClusterError `refused` if the content would have to be held, and cannot be
    */
   of(before: Pin, edit: Edit, { reason, author, deniedCid }: RemovalCause): Removal | undefined {
-    const { pinset, capabilities, delayMs, nowMs } = this.#parts
+    const { pinset, delayMs, nowMs } = this.#parts
     // The row of a takedown is what remembers that the CID contains denied content.
     const removed = deniedCid === undefined ? edit.removed.filter(request => !isStaged(request)) : edit.removed
     if (removed.length === 0) return undefined
     const holdMs = deniedCid === undefined ? delayMs() : 0
-    if (holdMs > 0) capabilities.require('trash', 'the pin was not removed: flotilla.unpin_delay needs the trash, which can be used')
-    else if (!capabilities.has('trash')) return undefined
     if (holdMs > 0 && pinset.trashCounts.held >= heldRowsMax)
       throw refused(`the content of ${heldRowsMax} removed pins is held, and no more can be: "flotilla trash empty" ends that`)
     const at = nowMs()

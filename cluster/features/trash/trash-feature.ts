@@ -24,8 +24,8 @@ export interface TrashFeature extends Feature<TrashApi> {
 export function buildTrash(core: Core): TrashFeature {
   const { clock, settings, pinset, pins, changes, owners, lists, emit } = core
   const { consensus, isLeader, requireState, requireFresh } = core.agreed
-  const { capabilities, agreedTimeMs, nowMs, time } = core.peers
-  const removals = new Removals({ pinset, capabilities, nowMs: time.latestMs, delayMs: () => longestDelayMs(core) })
+  const { agreedTimeMs, nowMs, time } = core.peers
+  const removals = new Removals({ pinset, nowMs: time.latestMs, delayMs: () => longestDelayMs(core) })
   const events = new RemovalEvents({ pinset, isLeader, emit, clock })
   const massRemovals = buildMassRemovals(core)
   const restored = buildRestoredContent(core)
@@ -37,7 +37,6 @@ export function buildTrash(core: Core): TrashFeature {
       changes,
       owners,
       contentOf: (some, options) => restored.of(some, options),
-      capabilities,
       isLeader,
       agreedTimeMs,
       nowMs,
@@ -95,7 +94,7 @@ function buildRestoredContent({ network, pinset, agreed, admission, ipfs: { kubo
 }
 
 function buildMassRemovals({ clock, log, settings, pinset, agreed, peers, health }: Core): MassRemovals {
-  const isTrashOff = () => !peers.capabilities.has('trash') || agreed.consensus.status().limitation !== undefined
+  const isTrashOff = () => agreed.consensus.status().limitation !== undefined
   const onChange = () => {
     health.episodes.wakeup.wake()
     health.reporter.schedule()

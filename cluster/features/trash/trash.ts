@@ -10,7 +10,6 @@ import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { Consensus } from '../../consensus/consensus.ts'
 import type { EmitEvent } from '../../events/events.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import type { BulkChanges, BulkItem } from '../../pins/bulk-changes.ts'
 import type { Owners } from '../../pins/owners.ts'
 import type { Pins } from '../../pins/pins.ts'
@@ -23,13 +22,12 @@ import type { LookupOptions } from './restored-content.ts'
 
 export interface TrashParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
-  readonly pinset: Pick<Pinset, 'trash' | 'trashCounts' | 'hasTrashMarker'>
+  readonly pinset: Pick<Pinset, 'trash' | 'trashCounts'>
   readonly pins: Pick<Pins, 'prepareRestore'>
   readonly changes: Pick<BulkChanges, 'run'>
   readonly owners: Pick<Owners, 'described' | 'isUnder'>
   /** Asks the Kubos of all members, without fetching anything. One result for each pin. */
   readonly contentOf: (pins: readonly Pick<Pin, 'cid' | 'mode'>[], options: LookupOptions) => Promise<readonly ContentState[]>
-  readonly capabilities: Pick<Capabilities, 'has' | 'require'>
   readonly isLeader: () => boolean
   /** Cluster time; `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
@@ -191,11 +189,10 @@ export class Trash {
 
   /** If a change cannot be agreed now, the next run tries again. */
   async upkeep({ signal }: Abortable = {}): Promise<void> {
-    const { pinset, isLeader, capabilities, agreedTimeMs } = this.#parts
+    const { pinset, isLeader, agreedTimeMs } = this.#parts
     const nowMs = agreedTimeMs()
-    if (!isLeader() || nowMs === null || !capabilities.has('trash')) return
+    if (!isLeader() || nowMs === null) return
     try {
-      if (!pinset.hasTrashMarker && pinset.trashCounts.rows === 0) await this.#propose([], { signal })
       if (pinset.trashCounts.rows === 0) return
       await this.#purge(this.#rows({ until: nowMs - trashKeepMs }), { signal })
       for await (const ids of batches(pinset.trash.due(nowMs), editsMax))
@@ -245,10 +242,9 @@ export class Trash {
 
   /** The barrier makes visible what was just removed through another peer. */
   async #enter({ signal }: Abortable): Promise<void> {
-    const { requireState, consensus, pinset, capabilities } = this.#parts
+    const { requireState, consensus } = this.#parts
     requireState()
     await consensus.readBarrier({ signal })
-    if (pinset.trashCounts.rows > 0) capabilities.require('trash', 'the trash can be changed')
   }
 
   /** Yields the selected requests, the latest removals first; within a row, by the ids of the requests. */

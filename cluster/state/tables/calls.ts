@@ -27,7 +27,7 @@ const prefix = 'y/'
 /** Changes in one call with a key. */
 export const callChangesMax = 50_000
 
-/** This row, the bare prefix, exists once any idempotency key has been used. */
+/** This row, the bare prefix, exists once any idempotency key has been used. Only releases up to 0.7.0 read it, but all states must be equal. */
 export const usedKey = key(prefix)
 
 export function callKey(id: Uint8Array): Uint8Array {

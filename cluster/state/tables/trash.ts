@@ -60,7 +60,7 @@ export interface TrashCounts {
 }
 
 export const trashPrefix = 'z/'
-/** The bare prefix. It is agreed once all members support the trash, so that an absent member need not confirm that again. */
+/** The bare prefix. Releases up to 0.7.0 agree on it once all members support the trash. Nothing reads it, but all states must be equal. */
 export const trashMarker = key(trashPrefix)
 export const stampBytes = 14
 const heldByCid = 't/c/'

@@ -4,7 +4,7 @@ import { callerJson, customerRemovalJson } from '../../../src/api/customers.ts'
 import { sendLines } from '../../http/reply.ts'
 import { type RestRoute, route } from '../route.ts'
 
-const cannotRemove = 'there is no such token with a prefix, another token has the same prefix, or a member has a version without the trash'
+const cannotRemove = 'there is no such token with a prefix, or another token has the same prefix'
 
 export const tokenRoutes: readonly RestRoute[] = [
   route({

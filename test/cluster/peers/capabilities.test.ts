@@ -1,50 +1,48 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from 'cborg'
-import { Capabilities } from '../../../cluster/peers/capabilities.ts'
+import { configTable } from '../../../cluster/features/config/config-table.ts'
+import { tables } from '../../../cluster/features/features.ts'
+import { Capabilities, releasedTables } from '../../../cluster/peers/capabilities.ts'
 import { decodeReport, type Report } from '../../../cluster/reports/report.ts'
+import type { Table } from '../../../cluster/state/tables/table.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { counterTable } from '../../support/example-table.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as [PeerId, PeerId, PeerId]
-const current = { version: '0.3.0', features: ['invitations', 'of a later version'] }
+const current = { version: '0.8.0', features: ['counters', 'config', 'of a later version'] }
+type Reports = Readonly<Record<string, Pick<Report, 'version' | 'features'>>>
 
-function refusal(reports: Readonly<Record<string, Pick<Report, 'version' | 'features'>>>, isInUse = false): string {
+function capabilitiesOf(reports: Reports, { hasRows = false } = {}): Capabilities {
   const members = [a, b, c].map(id => ({ id, name: id === c ? '' : `peer ${id}` }))
-  const capabilities = new Capabilities({
-    self: a,
-    members: () => members,
-    reportOf: peer => reports[peer],
-    pinset: { tables: [], table: () => assert.fail() },
-    isInUse: {
-      invitations: () => isInUse,
-      machines: () => false,
-      tokens: () => false,
-      changes: () => false,
-      trash: () => false
-    }
-  })
+  const pinset = { tables: [], table: () => new Map(hasRows ? [['key', {}]] : []) as never }
+  return new Capabilities({ self: a, members: () => members, reportOf: peer => reports[peer], pinset })
+}
+
+function refusal(reports: Reports, { table = counterTable as Table, hasRows = false } = {}): string {
   try {
-    capabilities.require('invitations', 'peers can be invited one by one')
+    capabilitiesOf(reports, { hasRows }).require(table)
     return ''
   } catch (error) {
     assert.ok(isFault(error, 'older_peers'))
-    return messageOf(error)
+    return messageOf(error).replace(/^the table \S+ can be changed once every member has a version that knows of it: /, '')
   }
 }
 
-test('an operation of a capability is proposed only if every member has said that it knows the capability', () => {
+test('a new table is changed only if every member has said that it knows the table', () => {
   assert.equal(refusal({ b: current, c: current }), '')
-  assert.equal(
-    refusal({ b: { version: '0.1.0' }, c: { version: '0.2.0', features: [] } }),
-    'peers can be invited one by one once every member has a version that knows of it: upgrade c (0.2.0), peer b (0.1.0)'
-  )
-  assert.equal(
-    refusal({ b: current }),
-    'peers can be invited one by one once every member has a version that knows of it: start or remove c, which did not answer since this peer started'
-  )
-  assert.equal(refusal({ b: current }, true), '', 'every member knew it when it came into use')
-  assert.match(refusal({ b: { version: '0.1.0' } }, true), /upgrade peer b \(0\.1\.0\)$/)
+  assert.equal(refusal({ b: { version: '0.1.0' }, c: { version: '0.7.0', features: [] } }), 'upgrade c (0.7.0), peer b (0.1.0)')
+  assert.equal(refusal({ b: current }), 'start or remove c, which did not answer since this peer started')
+  assert.equal(refusal({ b: current }, { hasRows: true }), '', 'every member knew it when it came into use')
+  assert.equal(refusal({ b: { version: '0.1.0' } }, { hasRows: true }), 'upgrade peer b (0.1.0)')
+})
+
+test('a member that does not answer blocks no table of the last release, and one that is known to lack it does', () => {
+  assert.equal(refusal({}, { table: configTable }), '')
+  assert.equal(refusal({ b: { version: '0.5.0', features: [] } }, { table: configTable }), 'upgrade peer b (0.5.0)')
+  assert.deepEqual([capabilitiesOf({}).allows(configTable), capabilitiesOf({}).has(configTable)], [true, false])
+  assert.deepEqual([...releasedTables.difference(new Set(tables.map(({ name }) => name)))], [])
 })
 
 test('a report of a version without capabilities is read', () => {

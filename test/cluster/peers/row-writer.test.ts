@@ -16,18 +16,10 @@ const increment = (row: { count: number } | undefined) => ({ count: (row?.count 
 
 /** @param reported the capabilities of the other members; `null` if they have not reported. Default: those of this peer */
 function writerOf({ id, consensus, pinset }: TestPeer | EtcdPeer, reported?: readonly string[] | null): RowWriter {
-  const no = () => false
   const capabilities: Capabilities = new Capabilities({
     self: id,
     members: () => consensus.members,
     reportOf: () => (reported === null ? undefined : { version: 'old', features: [...(reported ?? capabilities.names)] }),
-    isInUse: {
-      invitations: no,
-      machines: no,
-      tokens: no,
-      changes: no,
-      trash: no
-    },
     pinset
   })
   return new RowWriter({ consensus, pinset, capabilities, requireState: () => {} })

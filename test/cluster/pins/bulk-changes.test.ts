@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BulkChanges } from '../../../cluster/pins/bulk-changes.ts'
 import { Pins } from '../../../cluster/pins/pins.ts'
-import { ClusterError, isFault } from '../../../src/errors.ts'
+import { isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
 import type { ChangeOutcome, WishedChange } from '../../../src/types.ts'
 import { testCid } from '../../support/cids.ts'
@@ -18,7 +18,7 @@ const pin = (seed: number | string, name = `pin ${seed}`): WishedChange => ({ ci
 const unpin = (seed: number | string): WishedChange => ({ cid: testCid(seed), options: null })
 const wordOf = ({ isDone, isRepeated, fault }: ChangeOutcome) => fault ?? (isRepeated ? 'repeated' : isDone ? 'done' : 'nothing')
 
-function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}): BulkChanges {
+function changesOn(peers: TestPeers, number: number): BulkChanges {
   const peer = peers.peers.get(number)
   assert.ok(peer)
   const { consensus, pinset } = peer
@@ -41,16 +41,12 @@ function changesOn(peers: TestPeers, number: number, { hasOlder = false } = {}):
     },
     { replicationMin: -1, replicationMax: -1 }
   )
-  const require = () => {
-    if (hasOlder) throw new ClusterError({ code: 'older_peers' }, 'upgrade peer-3')
-  }
   return new BulkChanges({
     hooks: pinHooks(),
     rowsMax: Number.POSITIVE_INFINITY,
     consensus,
     pinset,
     pins,
-    capabilities: { require, has: () => !hasOlder },
     agreedTimeMs,
     time: timeOf(),
     isLeader: () => false,
@@ -72,30 +68,24 @@ test('a peer that lags catches up before it says that a CID is not pinned, once 
   assert.equal(barrier.mock.callCount(), 1)
 })
 
-for (const hasOlder of [false, true]) {
-  test(`each change has an outcome, in order${hasOlder ? ', also beside a member of an earlier version' : ''}`, async () => {
-    await using peers = await TestPeers.open()
-    await three(peers)
-    const many = Array.from({ length: 400 }, (_, number) => pin(number))
-    const bad: WishedChange = { cid: null, options: null, error: 'the line is not JSON' }
-    const wished = [pin('a', 'first'), bad, unpin('nobody'), pin('a', 'second'), ...many, unpin(3), unpin('a'), pin('a', 'third')]
-    const outcomes = await collect(changesOn(peers, 1, { hasOlder }).change(streamOf(wished)))
-    assert.deepEqual(
-      outcomes.map(({ cid }) => cid),
-      wished.map(({ cid }) => cid)
-    )
-    const words = outcomes.map(wordOf)
-    assert.deepEqual(words.slice(0, 4), ['done', 'invalid', 'not_pinned', 'done'])
-    assert.ok(words.slice(4).every(word => word === 'done'))
-    const pinset = peers.peers.get(1)?.pinset
-    assert.equal((await pinset?.get(testCid('a')))?.name, 'third')
-    assert.equal(pinset?.count, 400)
-    if (hasOlder)
-      await assert.rejects(collect(changesOn(peers, 1, { hasOlder }).change(streamOf([pin(1)]), { key: 'k' })), error =>
-        isFault(error, 'older_peers')
-      )
-  })
-}
+test('each change has an outcome, in order', async () => {
+  await using peers = await TestPeers.open()
+  await three(peers)
+  const many = Array.from({ length: 400 }, (_, number) => pin(number))
+  const bad: WishedChange = { cid: null, options: null, error: 'the line is not JSON' }
+  const wished = [pin('a', 'first'), bad, unpin('nobody'), pin('a', 'second'), ...many, unpin(3), unpin('a'), pin('a', 'third')]
+  const outcomes = await collect(changesOn(peers, 1).change(streamOf(wished)))
+  assert.deepEqual(
+    outcomes.map(({ cid }) => cid),
+    wished.map(({ cid }) => cid)
+  )
+  const words = outcomes.map(wordOf)
+  assert.deepEqual(words.slice(0, 4), ['done', 'invalid', 'not_pinned', 'done'])
+  assert.ok(words.slice(4).every(word => word === 'done'))
+  const pinset = peers.peers.get(1)?.pinset
+  assert.equal((await pinset?.get(testCid('a')))?.name, 'third')
+  assert.equal(pinset?.count, 400)
+})
 
 test('a call that broke off is repeated through another peer: what was done is not done again, the rest is', async () => {
   await using peers = await TestPeers.open()

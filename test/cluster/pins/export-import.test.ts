@@ -31,7 +31,6 @@ function transferOf(
     {
       ...withoutFeatures,
       time: timeOf(),
-      canBatch: () => false,
       consensus,
       pinset,
       clock,
@@ -250,7 +249,7 @@ test('a pin that was renewed through another peer, or during an outage of consen
   }
   const consensus = { propose, readBarrier: (options?: Abortable) => peer.consensus.readBarrier(options) }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
-  await imported(new ExportImport({ ...withoutFeatures, time: timeOf(), canBatch: () => false, ...parts }, { min: -1, max: -1 }), [given])
+  await imported(new ExportImport({ ...withoutFeatures, time: timeOf(), ...parts }, { min: -1, max: -1 }), [given])
   assert.equal((await peer.pinset.get(given.cid))?.expireAt, hours(3))
 })
 
@@ -286,8 +285,7 @@ test('importing permanent pins for every peer reads no existing pins', async () 
   }
   const given = [...pins(0, 200), ...pins(200, 300, { replicationMin: 0, replicationMax: 0 })]
   assert.equal(
-    (await imported(new ExportImport({ ...withoutFeatures, time: timeOf(), canBatch: () => false, ...parts }, { min: -1, max: -1 }), given))
-      ?.added,
+    (await imported(new ExportImport({ ...withoutFeatures, time: timeOf(), ...parts }, { min: -1, max: -1 }), given))?.added,
     300
   )
 })
@@ -307,12 +305,7 @@ test('an entry that is refused, or whose outcome is unknown, is proposed again',
   const consensus = { propose, readBarrier: async () => {} }
   const parts = { consensus, pinset: peer.pinset, clock: systemClock, candidates: () => [], requireState: () => {} }
   assert.equal(
-    (
-      await imported(
-        new ExportImport({ ...withoutFeatures, time: timeOf(), canBatch: () => false, ...parts }, { min: -1, max: -1 }),
-        pins(0, 10)
-      )
-    )?.added,
+    (await imported(new ExportImport({ ...withoutFeatures, time: timeOf(), ...parts }, { min: -1, max: -1 }), pins(0, 10)))?.added,
     10
   )
   assert.equal(refusals.length, 0)

@@ -86,7 +86,6 @@ class Agreed {
     pinset: { get: async at => this.pins.get(at) },
     verifier: { among: async asked => new Map(asked.keys().map(({ cid }) => [cid, this.having])) },
     candidates: () => this.candidates,
-    canBatch: () => false,
     rowsMax: 124,
     requireState: () => {}
   })

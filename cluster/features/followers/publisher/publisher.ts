@@ -26,7 +26,6 @@ import type { EmitEvent } from '../../../events/events.ts'
 import type { Blocks } from '../../../kubo/blocks.ts'
 import { type Decoded, empty, endpoint, pairs } from '../../../net/endpoint.ts'
 import type { Rpc } from '../../../net/rpc.ts'
-import type { Capabilities } from '../../../peers/capabilities.ts'
 import { decodeResult, encodeOperation, tableOperation } from '../../../state/operations.ts'
 import type { Pinset } from '../../../state/pinset.ts'
 import { recordTtlMs, sequenceByClock, signedRecord } from '../../ipns/ipns-record.ts'
@@ -50,7 +49,6 @@ export interface PublisherParts {
   readonly pinset: Pick<Pinset, 'table' | 'onChange' | 'onReplaced'>
   /** When a published pinset was last restored from a backup, and the least sequence number of lists from then on. */
   readonly restoredLists: () => { readonly restoredAt: number; readonly sequence: number } | null
-  readonly capabilities: Pick<Capabilities, 'require'>
   readonly blocks: Pick<Blocks, 'import'>
   readonly records: Pick<RecordKeeper, 'keep' | 'changed'>
   readonly catalogue: Catalogue
@@ -147,9 +145,9 @@ export class Publisher {
     return subscriptions
   }
 
-  /** @throws ClusterError `older_peers`, `refused`, `invalid`, `no_leader`, `not_ready` */
+  /** @throws ClusterError `refused`, `invalid`, `no_leader`, `not_ready` */
   async publish(name: string, { author, signal, ...options }: PublishOptions & Signed = {}): Promise<Publication> {
-    const { pinset, capabilities, requireState, nowMs, gateways, emit } = this.#parts
+    const { pinset, requireState, nowMs, gateways, emit } = this.#parts
     requireState()
     requirePublicationName(name)
     const { prefix = '', metadata = {}, hasNames = false } = options
@@ -157,7 +155,6 @@ export class Publisher {
     const entries = Object.entries(metadata)
     if (entries.length > metadataMax || entries.flat().some(text => text.length > 300))
       throw invalid(`at most ${metadataMax} metadata of 300 characters choose the pins`)
-    capabilities.require(publicationTable, 'a pinset can be published')
     const before = pinset.table(publicationTable).get(name)
     if (before === undefined && pinset.table(publicationTable).size >= publicationsMax)
       throw refused(`${publicationsMax} pinsets are published: "flotilla publish rm" ends those that are not needed`)

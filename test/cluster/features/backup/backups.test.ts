@@ -15,13 +15,13 @@ import { publicationTable } from '../../../../cluster/features/followers/publica
 import { SigningKey } from '../../../../cluster/features/ipns/keys.ts'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
 import { denyTable } from '../../../../cluster/features/takedown/deny-table.ts'
-import { RowWriter } from '../../../../cluster/peers/row-writer.ts'
+import { RowWriter, type RowWriterParts } from '../../../../cluster/peers/row-writer.ts'
 import { classifyRows } from '../../../../cluster/state/agreed-rows.ts'
 import { tableOperation } from '../../../../cluster/state/operations.ts'
 import { type AgreedToken, digestOf, removingHash } from '../../../../cluster/state/tables/tokens.ts'
 import { emptied, type SavedName, savedStateJson } from '../../../../src/api/backup.ts'
 import type { ClusterApi } from '../../../../src/api/cluster-api.ts'
-import { ClusterError, isFault } from '../../../../src/errors.ts'
+import { isFault } from '../../../../src/errors.ts'
 import { Secret } from '../../../../src/secret.ts'
 import { multihashOf } from '../../../../src/text/codec.ts'
 import type { Cid } from '../../../../src/types.ts'
@@ -54,7 +54,6 @@ class Cluster implements AsyncDisposable {
   readonly rows: RowWriter
   readonly parts: RestoreParts
   nowMs = startMs
-  hasOlderPeer = false
   /** What a search for a denied block finds. */
   search = { found: 0, unindexed: 0 }
 
@@ -76,17 +75,14 @@ class Cluster implements AsyncDisposable {
         readBarrier: async () => {},
         status: () => ({ clusterId: 'same' })
       },
-      capabilities: {
-        has: () => !this.hasOlderPeer,
-        require: () => this.hasOlderPeer && assert.fail(new ClusterError({ code: 'older_peers' }, 'upgrade tern'))
-      },
+      capabilities: { allows: () => true, require: () => {} },
       rules: {
         async *preview() {
           yield { pins: [], ...self.search, unsearched: [], done: true }
         }
       },
       ...{ nowMs: () => this.nowMs, requireState: () => {}, emit: () => {} }
-    } as unknown as RestoreParts & Pick<PinsetWorld, 'pinset'>
+    } as unknown as RestoreParts & RowWriterParts & Pick<PinsetWorld, 'pinset'>
     const ledger = new BackupLedger(shared)
     this.ledger = ledger
     this.rows = new RowWriter(shared)
@@ -401,21 +397,6 @@ test('damaged keys and later formats get one sentence', async () => {
   ] as const)
     await assert.rejects(openState({ ...document, keys: { ...document.keys, ...keys } }, {}), words)
   await assert.rejects(openState({ ...document, version: 3 }, {}), /upgrade flotilla/)
-})
-
-test('beside a member of 0.2.0 the state is saved without a new operation, and a report is only a note', async () => {
-  await using old = await Cluster.filled()
-  old.hasOlderPeer = true
-  const { index } = old.world
-  const document = await old.save()
-  const run = { startedAt: 0, scope: 'whole', isComplete: true, pins: 1, missingPins: 0, target: '/backup' } as const
-  assert.match((await reportBackup(old.api, run)) ?? '', /does not know of this backup: upgrade tern/)
-  await assert.rejects(old.restore(document), /upgrade tern/)
-  assert.equal(old.world.index, index)
-  old.hasOlderPeer = false
-  await old.revokeAll()
-  await old.restore(document)
-  assert.equal(old.contents, 'bob, gone')
 })
 
 test('health warns when backups stop or are incomplete, and only then', async () => {

@@ -7,7 +7,6 @@ import { removeCustomer } from '../../../../cluster/features/customers/customer-
 import { Tokens } from '../../../../cluster/features/customers/tokens.ts'
 import { Removals } from '../../../../cluster/features/trash/removals.ts'
 import { Trash } from '../../../../cluster/features/trash/trash.ts'
-import type { Capability } from '../../../../cluster/peers/capabilities.ts'
 import { BulkChanges } from '../../../../cluster/pins/bulk-changes.ts'
 import { Owners } from '../../../../cluster/pins/owners.ts'
 import { Pins } from '../../../../cluster/pins/pins.ts'
@@ -23,7 +22,7 @@ import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
-import { entryLimits, idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
 import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
@@ -41,7 +40,6 @@ const summaryOf = (outcomes: readonly ChangeOutcome[]) =>
 
 class World {
   nowMs = Date.now()
-  hasTrash = true
   rowsMax = Number.POSITIVE_INFINITY
   readonly events: string[] = []
   /** The types of the proposed operations. */
@@ -60,10 +58,6 @@ class World {
       return real.propose(data, options)
     }
     const consensus = { propose, readBarrier: () => real.readBarrier(), status: () => real.status(), members: [] }
-    const has = (feature: Capability) => feature !== 'trash' || this.hasTrash
-    const require = (feature: Capability, what: string) => {
-      if (!has(feature)) throw new ClusterError({ code: 'older_peers' }, `${what} once peer-3 is upgraded`)
-    }
     const owners = new Owners(() => pinset.tokens)
     const quotas = quotasOver(pinset)
     const parts = {
@@ -77,7 +71,6 @@ class World {
         agreedTimeMs: nowMs,
         time: timeOf(nowMs),
         uploads,
-        capabilities: { has, require },
         clock: systemClock
       },
       completeHolders: async () => [],
@@ -91,7 +84,7 @@ class World {
     const hooks = pinHooks({ quotas, trash: trashHook(removals) })
     const tracker = idleTracker
     const defaults = { replicationMin: 3, replicationMax: 3 }
-    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, entryLimits, tracker, resolve: () => assert.fail() }, defaults)
+    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, rowsMax: 124, tracker, resolve: () => assert.fail() }, defaults)
     const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: this.rowsMax })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: hour })
@@ -206,21 +199,6 @@ for (const engine of ['raft', 'etcd'] as const) {
       const fourth = await one.tokens.rotate('turn')
       await assert.rejects(other.as(third), isUnauthorized)
       await other.as(fourth)
-    })
-
-    test('while a member is older, nothing is proposed that it cannot read', async t => {
-      await add('mixed')
-      world.hasTrash = false
-      t.after(() => (world.hasTrash = true))
-      world.proposed.length = 0
-      const calls = [
-        () => add('capped', { copiesMax: 1 }),
-        () => one.tokens.change('mixed', { pinsMax: 1 }),
-        () => one.tokens.rotate('mixed'),
-        () => collect(one.remove('mixed'))
-      ]
-      for (const call of calls) await assert.rejects(call, error => isFault(error, 'older_peers'))
-      assert.deepEqual(world.proposed, [])
     })
 
     test('a customer is removed with its requests and no others, also after an interruption, and the trash brings them back', async () => {

@@ -15,7 +15,7 @@ import { TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
-import { entryLimits, idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
 import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
@@ -38,14 +38,14 @@ function partsOf({ id: self, consensus, pinset }: ReturnType<(TestPeers | EtcdPe
       uploads,
       clock: systemClock
     },
-    ...{ capabilities: { has: () => true, require: () => {} }, requireState: () => {}, isLeader: () => true, emit: () => {} },
+    ...{ requireState: () => {}, isLeader: () => true, emit: () => {} },
     ...{ candidates: () => [], prefixOf: (name: string) => owners.prefixOf(name) }
   }
   const removals = new Removals({ ...parts, delayMs: () => 3_600_000 })
   const hooks = pinHooks({ quotas, trash: trashHook(removals) })
   const ipfs = { tracker: idleTracker }
   const pins = new Pins(
-    { ...parts, ...ipfs, hooks, completeHolders: async () => [], isUnder: owners.isUnder, entryLimits, resolve: () => assert.fail() },
+    { ...parts, ...ipfs, hooks, completeHolders: async () => [], isUnder: owners.isUnder, rowsMax: 124, resolve: () => assert.fail() },
     { replicationMin: -1, replicationMax: -1 }
   )
   const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: 124 })

@@ -3,13 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Callers } from '../../../../cluster/features/customers/callers.ts'
 import { Tokens } from '../../../../cluster/features/customers/tokens.ts'
-import { Capabilities } from '../../../../cluster/peers/capabilities.ts'
 import { Owners } from '../../../../cluster/pins/owners.ts'
 import { Pins } from '../../../../cluster/pins/pins.ts'
 import type { ClusterApi } from '../../../../src/api/cluster-api.ts'
 import { ClusterError, isFault } from '../../../../src/errors.ts'
 import { systemClock } from '../../../../src/runtime/clock.ts'
-import type { Cid, PeerId } from '../../../../src/types.ts'
+import type { Cid } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
 import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
@@ -18,24 +17,10 @@ import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { quotasOver } from '../../../support/quotas.ts'
 
 /** What a peer needs for tokens. Its Kubo has everything, and each CID has a thousand bytes. */
-function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000, versions = new Map<PeerId, string>() } = {}) {
+function withTokens(peer: TestPeer, { nowMs = (): number => 1_000_000 } = {}) {
   const { id: self, consensus, pinset, rpc } = peer
   const quotas = quotasOver(pinset)
-  const capabilities = new Capabilities({
-    self,
-    members: () => consensus.members,
-    reportOf: peer =>
-      versions.has(peer) ? { version: versions.get(peer) ?? '', features: ['invitations'] } : { version: '2', features: ['tokens'] },
-    pinset,
-    isInUse: {
-      invitations: () => false,
-      machines: () => false,
-      tokens: () => pinset.tokens.byName.size > 0,
-      changes: () => false,
-      trash: () => false
-    }
-  })
-  const parts = { self, consensus, pinset, capabilities, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }
+  const parts = { self, consensus, pinset, quotas, rpc, clock: systemClock, nowMs, requireState: () => {}, emit: () => {} }
   const tokens = new Tokens({ ...parts, time: timeOf(nowMs) })
   tokens.start()
   const pins = new Pins(
@@ -129,19 +114,6 @@ test('a limit holds though all peers take pins at the same moment', async () => 
   assert.equal(made.filter(({ status }) => status === 'fulfilled').length, 10)
   for (const one of made) if (one.status === 'rejected') assert.match(String(one.reason), /allows 10 pins/)
   assert.equal(peers.get(1).pinset.count, 10)
-})
-
-test('while a member has the released version, no token is made, and the refusal names it', async () => {
-  await using peers = await TestPeers.open()
-  await three(peers)
-  const versions = new Map([[peers.get(2).id, '0.1.0']])
-  const { tokens } = withTokens(peers.get(1), { versions })
-  await assert.rejects(
-    tokens.add('site'),
-    error => isFault(error, 'older_peers') && /a token can be made once .* upgrade .*\(0\.1\.0\)/.test(error.message)
-  )
-  versions.clear()
-  await tokens.add('site')
 })
 
 test('a token ends by the time of the cluster', async () => {

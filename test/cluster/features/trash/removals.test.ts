@@ -68,11 +68,10 @@ class World implements AsyncDisposable {
 
   /** @param basedOn the version of the pin */
   unpin(number: number, { by = 'ann', port = 'rest', reason = 'removed', basedOn = number + 1 }: Removing = {}): PinOperation {
-    const capabilities = { has: () => this.hasTrash, require: () => {} }
-    const removals = new Removals({ pinset: this.state.pinset, capabilities, delayMs: () => this.delayMs, nowMs: this.clock.wallMs })
+    const removals = new Removals({ pinset: this.state.pinset, delayMs: () => this.delayMs, nowMs: this.clock.wallMs })
     const pin = pinOf(number)
     const removal = removals.of(pin, { requests: [], removed: requestsOf(pin) }, { reason, author: { name: by, address: '', port } })
-    return { type: 'unpin', cid: pin.cid, basedOn, ...(removal && { removal }) }
+    return { type: 'unpin', cid: pin.cid, basedOn, ...(removal && this.hasTrash && { removal }) }
   }
 
   remove(from: number, to: number, options?: Removing): Promise<void> {

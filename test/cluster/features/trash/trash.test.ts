@@ -16,7 +16,7 @@ import { type TestPeer, TestPeers } from '../../../support/consensus.ts'
 import { three } from '../../../support/consensus-pins.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { EtcdPeers } from '../../../support/etcd-peers.ts'
-import { entryLimits, idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
+import { idleTracker, pinHooks, trashHook } from '../../../support/pin-hooks.ts'
 import { timeOf, uploads } from '../../../support/pin-parts.ts'
 import { collect, streamOf } from '../../../support/stream.ts'
 
@@ -29,7 +29,6 @@ const cid = testCid('shared')
 class World {
   nowMs = Date.now()
   delayMs = 0
-  hasTrash = true
   isFull = false
   /** What the events are told of removals that skip the trash. */
   readonly untrashed: unknown[] = []
@@ -52,10 +51,6 @@ class World {
       return real.propose(data, options)
     }
     const consensus = { propose, readBarrier: () => real.readBarrier() }
-    const has = (feature: unknown) => feature !== 'trash' || this.hasTrash
-    const require = (feature: unknown, what: string) => {
-      if (!has(feature)) throw new ClusterError({ code: 'older_peers' }, `${what} once peer-3 is upgraded`)
-    }
     const owners = new Owners(() => ({ byName: new Map([a, b].map(token => [token.name, token as never])) }))
     const candidates = () =>
       ['p1', 'p2', 'p3'].map(id => ({ id: id as never, isAlive: id !== 'p3' || this.isThirdAlive, freeBytes: 1_000 }))
@@ -70,7 +65,6 @@ class World {
         agreedTimeMs: nowMs,
         time: timeOf(nowMs),
         uploads,
-        capabilities: { has, require },
         clock: systemClock
       },
       completeHolders: async () => [],
@@ -80,11 +74,11 @@ class World {
     const hooks = pinHooks({ trash: trashHook(removals, (...removed) => void this.untrashed.push(removed)) })
     const tracker = idleTracker
     const defaults = { replicationMin: 2, replicationMax: 2 }
-    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, entryLimits, tracker, resolve: () => assert.fail() }, defaults)
+    const pins = new Pins({ ...parts, hooks, isUnder: owners.isUnder, rowsMax: 124, tracker, resolve: () => assert.fail() }, defaults)
     const changes = new BulkChanges({ ...parts, hooks, pins, rowsMax: 124 })
     const contentOf = async (some: readonly unknown[]) => some.map(() => 'present' as const)
     const trash = new Trash({ ...parts, pins, changes, contentOf }, { intervalMs: day, rowsMax: 400 })
-    const transfer = new ExportImport({ ...parts, hooks, canBatch: () => true }, { min: 2, max: 2 })
+    const transfer = new ExportImport({ ...parts, hooks }, { min: 2, max: 2 })
     const get = async (of = cid) => {
       await consensus.readBarrier()
       return pinset.get(of)
@@ -226,23 +220,21 @@ for (const engine of ['raft', 'etcd'] as const) {
     test('where the trash cannot take a removal, it goes ahead only if no content must be held', async () => {
       await using opened = await open()
       const { one, world } = opened
-      for (const [state, refusal] of [[{ hasTrash: false }, 'older_peers'] as const, [{ isFull: true }, 'refused'] as const]) {
-        await one.pins.pin(cid)
-        Object.assign(world, state, { delayMs: day })
-        await assert.rejects(one.pins.unpin(cid), error => isFault(error, refusal) && /unpin_delay/.test(error.message))
-        world.delayMs = 0
-        await one.pins.unpin(cid, { author: by('ann') })
-        Object.assign(world, { hasTrash: true, isFull: false })
-        await one.pins.pin(cid)
-        Object.assign(world, state)
-        await collect(one.changes.change(streamOf([cid, testCid('absent')].map(cid => ({ cid, options: null }))), { author: by('bob') }))
-        Object.assign(world, { hasTrash: true, isFull: false })
-        assert.deepEqual(world.untrashed.splice(0), [
-          [1, by('ann')],
-          [1, by('bob')]
-        ])
-        assert.deepEqual([await one.names(), await one.listed()], [[], []])
-      }
+      await one.pins.pin(cid)
+      Object.assign(world, { isFull: true, delayMs: day })
+      await assert.rejects(one.pins.unpin(cid), error => isFault(error, 'refused') && /unpin_delay/.test(error.message))
+      world.delayMs = 0
+      await one.pins.unpin(cid, { author: by('ann') })
+      world.isFull = false
+      await one.pins.pin(cid)
+      world.isFull = true
+      await collect(one.changes.change(streamOf([cid, testCid('absent')].map(cid => ({ cid, options: null }))), { author: by('bob') }))
+      world.isFull = false
+      assert.deepEqual(world.untrashed, [
+        [1, by('ann')],
+        [1, by('bob')]
+      ])
+      assert.deepEqual([await one.names(), await one.listed()], [[], []])
     })
 
     test('a full etcd fails only those removals of a batch that are no deletions, and a restore keeps to the limits of a pin', async () => {
