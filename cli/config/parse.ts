@@ -6,6 +6,7 @@
 import { type ClusterError, cannotStart } from '../../src/errors.ts'
 import { syntaxErrorPosition } from '../../src/pin-files/json-syntax-error.ts'
 import { areValidFactors, expectedFactors } from '../../src/policy.ts'
+import { editDistance } from '../../src/text/near-miss.ts'
 import { autoBases, type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
 import { isInContainer, textIn, type Variables } from './environment.ts'
 import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
@@ -337,27 +338,13 @@ function suggestion(path: string): string {
   if (path.length > longestKey) return ''
   const name = nameOf(path)
   const elsewhere = name === '' ? undefined : knownPaths.find(known => nameOf(known) === name)
-  const [nearest] = knownPaths.map(known => ({ known, steps: distance(known, path) })).sort((a, b) => a.steps - b.steps)
+  const [nearest] = knownPaths.map(known => ({ known, steps: editDistance(known, path) })).sort((a, b) => a.steps - b.steps)
   const meant = elsewhere ?? (nearest && nearest.steps <= Math.max(2, path.length / 4) ? nearest.known : undefined)
   return meant === undefined ? '' : ` (did you mean ${meant}?)`
 }
 
 function nameOf(path: string): string {
   return path.slice(path.lastIndexOf('.') + 1)
-}
-
-/** The Levenshtein distance. */
-function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, column) => column)
-  for (const [line, letter] of [...a].entries()) {
-    const next = [line + 1]
-    for (let column = 1; column <= b.length; column++) {
-      const changed = (row[column - 1] ?? 0) + (letter === b[column - 1] ? 0 : 1)
-      next.push(Math.min((row[column] ?? 0) + 1, (next[column - 1] ?? 0) + 1, changed))
-    }
-    row = next
-  }
-  return row[b.length] ?? 0
 }
 
 /** Describes the type only, because a value in the wrong place may be a secret. */

@@ -248,7 +248,7 @@ function createApp(
   })
   // Accepts a body of any type and ignores it: most routes need none, but curl and browsers may send an empty one.
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, _body, done) => done(null, undefined))
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body))
   const checks: Checks = {
     service,
     settings,

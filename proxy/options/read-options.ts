@@ -1,11 +1,12 @@
 /**
  * Parses the query of a route by its schema. As in ipfs-cluster, an empty option counts as missing, the first of a repeated option wins,
- * and unknown options are ignored.
+ * and unknown options are ignored, unless they are plainly meant as known ones.
  */
 import type { z } from 'zod'
 import { first, type Query } from '../../src/api/json/options.ts'
 import { withoutBom } from '../../src/api/json/values.ts'
 import { invalid } from '../../src/errors.ts'
+import { firstNearMiss, nearMiss } from '../../src/text/near-miss.ts'
 import type { OptionNotes } from './kinds.ts'
 
 /** @throws ClusterError `invalid` with one sentence that names the option, and what was expected */
@@ -39,7 +40,44 @@ export function refuseIgnored(schema: z.ZodObject | undefined, query: Query): vo
     if (typeof value !== 'string') throw invalid(`parameter ${name} is given twice`)
     if (/^,*$/.test(value) && !notesOf(options[name]).mayBeEmpty)
       throw invalid(`parameter ${name} is empty: give it a value, or leave it out`)
+    if (/^(1|t|y|yes|on|true)$/i.test(value) && value !== 'true' && options[name]?.meta()?.type === 'boolean')
+      throw invalid(`parameter ${name} invalid: expected true or false`)
   }
+}
+
+/** For the other routes. @throws ClusterError `invalid` for a parameter that is plainly meant as one that the route has */
+export function refuseNearMisses(schema: z.ZodObject | undefined, query: Query): void {
+  const keys = Object.keys(query).filter(key => key !== 'form' && first(query, key) !== '')
+  if (keys.length === 0) return
+  const options = Object.entries<z.ZodType>(schema?.shape ?? {}).map(([name, option]) => ({ name, ...notesOf(option) }))
+  const isOf = (key: string, { name, prefix, otherNames = [] }: NamedOption): boolean =>
+    key === name || otherNames.includes(key) || (prefix !== undefined && key.startsWith(prefix))
+  const unknown = keys.filter(key => !options.some(option => isOf(key, option)))
+  if (unknown.length === 0) return
+  const entries = options.find(({ prefix }) => prefix !== undefined)
+  const entry = entries && unknown.find(key => /^meta(data)?([-_.[]|$)/i.test(key))
+  if (entry) throw invalid(`parameter ${entry.slice(0, 100)} is unknown: did you mean ${entries.prefix}KEY=VALUE?`)
+  // An option without a description changes nothing, and neither does `false` for one that is off anyway.
+  const known = options.filter(({ description }) => description !== undefined)
+  const isOff = (key: string): boolean => first(query, key) === 'false' && !known.some(option => isOnByDefault(option, key))
+  const given = known.filter(option => keys.some(key => isOf(key, option))).map(({ name }) => name)
+  const miss = firstNearMiss(
+    [...given, ...unknown.filter(key => !isOff(key))],
+    known.map(({ name }) => name)
+  )
+  if (miss !== undefined) throw invalid(`parameter ${miss.name} is unknown: did you mean ${miss.meant}?`)
+}
+
+type NamedOption = OptionNotes & { readonly name: string }
+
+function isOnByDefault({ name, description = '', absent = '' }: NamedOption, key: string): boolean {
+  return (description.startsWith('`false`') || absent.includes('`true`')) && nearMiss(key, [name]) !== undefined
+}
+
+/** For a call that changes something and has no dry run. @throws ClusterError `invalid` if one is asked for */
+export function refuseDryRun(query: Query): void {
+  const asked = Object.keys(query).find(key => first(query, key) !== 'false' && nearMiss(key, ['dry-run']) !== undefined)
+  if (asked !== undefined) throw invalid(`this route has no parameter ${asked}, and would make the change: leave it out to make it`)
 }
 
 /** Refuses options on a route that would ignore them, and change the requests of all owners. @throws ClusterError `invalid` */

@@ -5,6 +5,7 @@ import { invalid, messageOf, tryParse } from '../../src/errors.ts'
 import type { PinRequest } from '../../src/pin-requests.ts'
 import { parseCid, parseMultiaddr } from '../../src/text/codec.ts'
 import { type Moment, parseMoment } from '../../src/text/moment.ts'
+import { firstNearMiss } from '../../src/text/near-miss.ts'
 import type { Cid } from '../../src/types.ts'
 import { byReach } from './addresses.ts'
 import { storedMoment } from './created.ts'
@@ -26,6 +27,7 @@ export function readPin(body: unknown): WantedPin {
   const fields = tryParse((): unknown => JSON.parse(String(body ?? '')))
   if (!isObject(fields)) throw invalid('the body is no pin: expected a JSON object such as {"cid":"bafybei…"}')
   const { cid, name = '', origins = [], meta = {} } = withoutNulls(fields)
+  refuseNearMiss(Object.keys(withoutNulls(fields)), ['cid', 'name', 'origins', 'meta'])
   if (typeof cid !== 'string') throw invalid('the pin has no cid: expected text such as bafybei…')
   if (typeof name !== 'string' || [...name].length > nameMax) throw invalid(`name invalid: expected text of ${nameMax} characters at most`)
   if (!Array.isArray(origins) || !origins.every(origin => typeof origin === 'string')) {
@@ -70,6 +72,8 @@ const defaultLimit = 10
 
 /** @throws ClusterError `invalid` */
 export function readFilter(query: Query): ListFilter {
+  const given = Object.keys(query).filter(key => textsIn(query, key).length > 0)
+  refuseNearMiss(given, ['cid', 'name', 'match', 'status', 'before', 'after', 'limit', 'meta'])
   const [match = 'exact'] = listIn(query, 'match')
   if (!Object.hasOwn(matches, match)) throw invalid(`match invalid: expected ${Object.keys(matches).join(', ')}`)
   const wanted = listIn(query, 'status')
@@ -92,6 +96,11 @@ export function readFilter(query: Query): ListFilter {
     limit: Number(limit),
     meta: meta === undefined ? {} : metaOf(tryParse((): unknown => JSON.parse(meta)))
   }
+}
+
+function refuseNearMiss(given: readonly string[], known: readonly string[]): void {
+  const miss = firstNearMiss(given, known)
+  if (miss !== undefined) throw invalid(`${miss.name} is unknown: did you mean ${miss.meant}?`)
 }
 
 function momentIn(query: Query, key: string): Moment | undefined {

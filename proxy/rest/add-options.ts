@@ -11,7 +11,7 @@ import type { PinOptions } from '../../src/types.ts'
 import { count, option, parsed, text } from '../options/kinds.ts'
 import { lazy, type OutputOf } from '../options/lazy-schema.ts'
 import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
-import { readOptions } from '../options/read-options.ts'
+import { readOptions, refuseDryRun, refuseNearMisses } from '../options/read-options.ts'
 import type { RouteDescription } from './route.ts'
 
 export interface AddOptions {
@@ -69,7 +69,9 @@ const addOptions = lazy(() =>
     // These change nothing here, but wrong values are refused. Content always comes to this peer first, as `local` demands.
     local: goBoolean(),
     recursive: goBoolean(),
-    hidden: goBoolean()
+    hidden: goBoolean(),
+    // The client of nft.storage sends this, and its users cannot correct the name. ipfs-cluster ignores it too.
+    'no-copy': text()
   })
 )
 
@@ -94,6 +96,8 @@ export const uploadRoute: RouteDescription = {
 
 /** @throws ClusterError `invalid` with one sentence that names the parameter */
 export function readAddOptions(query: Query): AddOptions {
+  refuseDryRun(query)
+  refuseNearMisses(addOptions(), query)
   const given = readOptions(addOptions(), query)
   const { mode: _, pinUpdate: _source, ...pin } = pinOptionsOf(given)
   if (given.shard) {

@@ -8,6 +8,7 @@ import { invalid } from '../../src/errors.ts'
 import { asksForList, sendFollowed, sendLines } from '../http/reply.ts'
 import { declaredOption } from '../options/kinds.ts'
 import { lazy } from '../options/lazy-schema.ts'
+import { refuseIgnoredFields } from './ignored-fields.ts'
 import { boundedBody, readJsonBody } from './json-body.ts'
 import type { RequestBody, RestCall, RestRoute } from './route.ts'
 
@@ -36,7 +37,7 @@ function routeOf(name: string, declared: CallAccess & Regular): RestRoute {
     ...(returns && { answers: returns }),
     ...(yields && { answers: yields, isStream: true }),
     async answer(call, reply) {
-      const content = body && (await readBody(body, call.body))
+      const content = body && (await readBody(body, call.body, inQuery))
       if (isUncached) reply.header('cache-control', 'no-store')
       // The compiler has checked the arguments and the result of the declaration against the method.
       const result = Reflect.get(call.api, name).apply(call.api, argumentsOf(declared, call, content))
@@ -62,10 +63,11 @@ function describeBody(body: Body): RequestBody {
   return { type, description, schema: () => z.string().meta({ contentMediaType: type }) }
 }
 
-async function readBody(body: Body, bytes: AsyncIterable<Uint8Array>): Promise<unknown> {
-  return body.in === 'json'
-    ? body.codec.read(await readJsonBody(bytes, body.limit), 'body')
-    : body.read(await boundedBody(bytes, body.limit))
+async function readBody(body: Body, bytes: AsyncIterable<Uint8Array>, inQuery: readonly QueryParam<unknown>[]): Promise<unknown> {
+  if (body.in === 'binary') return body.read(await boundedBody(bytes, body.limit))
+  const json = await readJsonBody(bytes, body.limit)
+  refuseIgnoredFields(json, body.codec, { parameters: inQuery.map(({ name }) => name) })
+  return body.codec.read(json, 'body')
 }
 
 /** @param content the value of the body @throws ClusterError `invalid` */

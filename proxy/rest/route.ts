@@ -38,7 +38,7 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
   readonly id?: string
   /**
    * The query parameters: schemas from `proxy/options/kinds.ts`, or plain zod schemas that accept a string. Unknown parameters are ignored,
-   * because clients of ipfs-cluster send some that have no effect.
+   * because clients of ipfs-cluster send some that have no effect. A near miss of a known one is refused.
    */
   readonly query?: Schema<Query>
   /** The parameters without which the handler fails, although their schemas are optional. OpenAPI marks them as required. */
@@ -52,7 +52,7 @@ export interface RouteDescription<Query extends z.ZodObject = z.ZodObject> {
   readonly isStream?: boolean
   /** The stream goes on until the client leaves, so it cannot be one list. A client can ask for it as server-sent events. */
   readonly isEndless?: boolean
-  /** The request body. Routes without it ignore any body. */
+  /** The request body. Routes without it ignore any body, unless that has options which belong in the query. */
   readonly body?: RequestBody
   /** Response headers that only this route has, with their meanings. */
   readonly headers?: Readonly<Record<string, string>>

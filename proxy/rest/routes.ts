@@ -9,9 +9,10 @@ import { ClusterError } from '../../src/errors.ts'
 import type { RequestCallers } from '../http/callers.ts'
 import { addPath, type Handler, type Method, withRawBodies } from '../http/paths.ts'
 import { type ErrorForm, restErrors, sendEmpty, sendJson } from '../http/reply.ts'
-import { readOptions, refuseIgnored } from '../options/read-options.ts'
+import { readOptions, refuseDryRun, refuseIgnored, refuseNearMisses } from '../options/read-options.ts'
 import { uploadRoute } from './add-options.ts'
 import { declaredRoutes } from './declared-routes.ts'
+import { refuseOptionsInBody } from './ignored-fields.ts'
 import { type RestCall, type RestRoute, type RouteDescription, schemaOf } from './route.ts'
 import { blockRoutes } from './routes/blocks.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
@@ -53,13 +54,18 @@ export function addRoutes(
   { api, callers, canTakePins }: Pick<RestCall, 'api' | 'canTakePins'> & { callers: RequestCallers }
 ): void {
   const handlerOf =
-    ({ right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>
+    ({ method, path, right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>
     async (call, reply) => {
       const caller = right === null ? undefined : await callers.of(reply.request.raw, api)
       if (caller !== undefined && right !== null) requireRight(caller, right)
       const { author: { name } = { name: '' }, may = 'administer', prefix = '', allowance } = caller ?? {}
-      if (isStrict) refuseIgnored(query && schemaOf(query), call.query)
-      const options = query ? readOptions(schemaOf(query), call.query) : {}
+      const schema = query && schemaOf(query)
+      if (isStrict) refuseIgnored(schema, call.query)
+      // The answer of a health check must not depend on what a balancer appends to it.
+      else if (right !== null) refuseNearMisses(schema, call.query)
+      if (!isStrict && method !== 'GET' && !path.endsWith('/trial')) refuseDryRun(call.query)
+      if (schema !== undefined) refuseOptionsInBody(reply.request.body, schema, call.query)
+      const options = schema ? readOptions(schema, call.query) : {}
       const document = await answer(
         {
           ...call,

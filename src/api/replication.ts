@@ -4,7 +4,7 @@ import type { OfOwner, Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, doc, serverOnly } from './descriptions.ts'
 import { field, object, optional } from './json/fields.ts'
-import { choice, cid, count, flag, integer, list, nullable, text, texts } from './json/values.ts'
+import { choice, cid, count, flag, integer, nullable, requiredList, text, texts } from './json/values.ts'
 import * as param from './params.ts'
 
 /** Pins in one call. */
@@ -53,7 +53,7 @@ export interface ReplicationApi {
 const changeJson = object<ReplicationChange>({
   replicationMin: field('replication_factor_min', integer),
   replicationMax: field('replication_factor_max', integer),
-  pins: field('pins', list(object<SelectedPin>({ cid: field('cid', cid), matched: optional('matched', texts) }))),
+  pins: field('pins', requiredList(object<SelectedPin>({ cid: field('cid', cid), matched: optional('matched', texts) }))),
   withCustomers: optional('customers', flag)
 })
 component(changeJson, 'ReplicationChange', 'New replication factors for existing pins.', {

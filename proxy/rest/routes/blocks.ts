@@ -13,6 +13,7 @@ import { waitForDrain } from '../../http/reader.ts'
 import { begin } from '../../http/reply.ts'
 import { count, declaredOption, flag } from '../../options/kinds.ts'
 import { lazy } from '../../options/lazy-schema.ts'
+import { refuseIgnoredFields } from '../ignored-fields.ts'
 import { readJsonBody } from '../json-body.ts'
 import { type RestRoute, route } from '../route.ts'
 
@@ -43,7 +44,9 @@ export const blockRoutes: readonly RestRoute[] = [
     answers: binary,
     answerType: blockStreamType,
     async answer({ api, options: { ahead, unverified }, body, signal }, reply) {
-      const wanted = wantedBlocksJson.read(await readJsonBody(body, blockListLimit), 'body')
+      const json = await readJsonBody(body, blockListLimit)
+      refuseIgnoredFields(json, wantedBlocksJson, { parameters: Object.keys(readOptions().shape) })
+      const wanted = wantedBlocksJson.read(json, 'body')
       await sendChunks(reply, encodeBlocks(api.readBlocks(wanted, { ahead, isUnverified: unverified, signal }), missingBlockJson))
     }
   }),

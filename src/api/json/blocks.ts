@@ -3,20 +3,22 @@ import { type FoundBlock, type MissingBlock, missingKinds, type WantedBlock, wan
 import type { Cid } from '../../types.ts'
 import { component, serverOnly } from '../descriptions.ts'
 import { converted, field, object, optional } from './fields.ts'
-import { choice, cid, flag, list, text } from './values.ts'
+import { choice, cid, flag, list, requiredList, text } from './values.ts'
 
 const wantedBlockJson = object<{ readonly cid: Cid; readonly root?: Cid }>({ cid: field('cid', cid), root: optional('root', cid) })
 component(wantedBlockJson, 'WantedBlock', undefined, { root: 'a pin that contains the block; its holders are asked first' })
 
 export const wantedBlocksJson = converted(
-  object<{ readonly blocks: readonly { readonly cid: Cid; readonly root?: Cid }[] }>({ blocks: field('blocks', list(wantedBlockJson)) }),
+  object<{ readonly blocks: readonly { readonly cid: Cid; readonly root?: Cid }[] }>({
+    blocks: field('blocks', requiredList(wantedBlockJson))
+  }),
   {
     read: ({ blocks }): readonly WantedBlock[] => blocks.map(({ cid, root = cid }) => ({ cid, root })),
     write: blocks => ({ blocks })
   }
 )
 
-export const blockCidsJson = converted(object<{ readonly cids: readonly Cid[] }>({ cids: field('cids', list(cid)) }), {
+export const blockCidsJson = converted(object<{ readonly cids: readonly Cid[] }>({ cids: field('cids', requiredList(cid)) }), {
   read: ({ cids }) => cids,
   write: cids => ({ cids })
 })

@@ -130,6 +130,18 @@ export function list<T>(item: Codec<T>): Codec<readonly T[], readonly unknown[]>
   }
 }
 
+/** The list that a request is about. Without it the call would succeed and do nothing. `null` is how Go writes an empty one. */
+export function requiredList<T>(item: Codec<T>): Codec<readonly T[], readonly unknown[]> {
+  const items = list(item)
+  return {
+    ...items,
+    read(json, name) {
+      if (json === undefined) throw invalid(`the field "${name}" is missing: expected a list`)
+      return items.read(json, name)
+    }
+  }
+}
+
 /** A list whose items are texts on the wire. */
 export function textList<T>(item: Codec<T>): Codec<readonly T[]> {
   const items = list(item)
