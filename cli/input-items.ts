@@ -3,6 +3,7 @@
  * so a bad last line changes nothing. It is never held in memory.
  */
 import { ClusterError, invalid, isFault } from '../src/errors.ts'
+import type { ListOptions } from '../src/pin-files/pin-files.ts'
 import { counted } from '../src/text/counted.ts'
 import { noteLine, printJson } from './output.ts'
 import { type StoredInput, spooledInput } from './stored-input.ts'
@@ -19,7 +20,7 @@ interface Readers<Item> {
   /** Parses an argument. @throws ClusterError `invalid` */
   readonly parseArgument: (arg: string) => Item
   /** Parses a list. @throws ClusterError `invalid`, `refused` with the line number */
-  readonly parseList: (bytes: AsyncIterable<Uint8Array>) => AsyncIterable<Item>
+  readonly parseList: (bytes: AsyncIterable<Uint8Array>, options?: ListOptions) => AsyncIterable<Item>
 }
 
 interface ItemWork<Item, Result> {
@@ -59,7 +60,7 @@ async function checkedInput<Item>(parseList: Readers<Item>['parseList']): Promis
   const input = opened.use(await spooledInput(process.stdin))
   let count = 0
   try {
-    for await (const _ of parseList(input.read().chunks)) count++
+    for await (const _ of parseList(input.read().chunks, { onNote: noteLine })) count++
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error
     throw invalid(`stdin: ${error.message}; nothing was done`, error)

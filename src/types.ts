@@ -86,7 +86,12 @@ export interface Pin {
    * Absent if it has only a base request, unless the list is of an owner.
    */
   readonly matched?: readonly string[]
+  /** Only in an import: the fields that its source does not state. A pin that exists keeps its own values of these. */
+  readonly unstated?: readonly PinField[]
 }
+
+/** What an import can change of a pin. `mode` includes the depth, and `replication` is both factors. */
+export type PinField = 'name' | 'mode' | 'replication' | 'expireAt' | 'metadata' | 'origins' | 'pinUpdate' | 'timestamp'
 
 /** The statuses of ipfs-cluster (api/types.go of ipfs-cluster 1.1.6). */
 export const statuses = [
@@ -831,6 +836,8 @@ export interface ImportOptions {
   /** Replication factors that override those of all pins; give both or none. */
   readonly replicationMin?: number
   readonly replicationMax?: number
+  /** With `keep`: existing pins get these factors all the same. A peer of 0.7.0 refuses the call. */
+  readonly setsFactors?: boolean
   /** A new pin gets holders up to its maximum, beside those that it names. Otherwise these are enough if they reach its minimum. */
   readonly isFilling?: boolean
   /** A dry run: only reports what would change. */
@@ -847,6 +854,8 @@ export interface ImportProgress {
   readonly extended?: number
   /** Existing pins that are equal or were kept. */
   readonly unchanged: number
+  /** Existing pins that keep a later expiry than that of a line with only some fields; missing if there are none. */
+  readonly keptExpiry?: number
   /** Expired pins that were left out; missing if there are none. */
   readonly expired?: number
   /** The first three of them. */

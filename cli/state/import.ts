@@ -3,8 +3,11 @@
  * stopped one.
  */
 
+import { Readable } from 'node:stream'
 import { importProgressJson } from '../../src/api/json/import.ts'
-import { ClusterError, invalid } from '../../src/errors.ts'
+import type { FlotillaClient } from '../../src/client/node-client.ts'
+import { ClusterError, invalid, isFault } from '../../src/errors.ts'
+import { skippedAbove } from '../../src/pin-files/pin-files.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { ImportOptions, ImportProgress } from '../../src/types.ts'
@@ -14,7 +17,7 @@ import { type CommonOptions, connect } from '../connection.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
 import { warnIfIndirect } from '../input-items.ts'
 import { parseDurationOption } from '../option-values.ts'
-import { noteLine, ProgressLine, printJson, printLine } from '../output.ts'
+import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
 import { remotePins } from './import-remote.ts'
 import { type ImportSource, importSource, type SourceNotes } from './import-source.ts'
 import type { Rescue } from './rescue.ts'
@@ -91,7 +94,8 @@ export const importCommand = command({
       )
       .epilogue(
         'A file can be an export, JSON, a list with one CID a line, the output of "ipfs pin ls --names", a list of Pinata or Storacha, or a table with the columns cid and name; ' +
-          'also compressed by gzip. All of it is checked before the first pin is imported.'
+          'also compressed by gzip. All of it is checked before the first pin is imported. ' +
+          'An existing pin gets the fields that its JSON states, and the factors of --rmin and --rmax; it keeps the others.'
       ),
   async handler(options) {
     const wanted = importOptionsOf(options)
@@ -99,8 +103,9 @@ export const importCommand = command({
     await rescue?.requireGateway()
     await using source = await sourceOf(options)
     if (source.notes.isList && options.replaceAll) throw invalid('a list of CIDs has no expiry times: leave out --replace-all')
-    // A list of CIDs has no names, metadata and copies, so it must not reset those of existing pins.
-    const asked: ImportOptions = source.notes.isList ? { ...wanted, existing: 'keep' } : wanted
+    // The names in a list are those of another node or service, so only the options of the command change existing pins.
+    const setsFactors = wanted.replicationMin !== undefined && !options.keepExisting
+    const asked: ImportOptions = source.notes.isList ? { ...wanted, existing: 'keep', setsFactors } : wanted
     printWarnings(source.notes)
     // This warning comes last however the import ends, because a person who misses it may close the account at the service.
     using last = new DisposableStack()
@@ -114,15 +119,39 @@ export const importCommand = command({
         source,
         options
       )
-      if (isNew && !source.notes.isList)
+      if (isNew && !source.notes.isPartial)
         noteLine('an export has no tokens and no published pinsets: if the old cluster had any, make them again')
       return
     }
     await using client = connect(options)
-    if (rescue !== undefined && !options.dryRun) return await rescue.run(client, source, { ...asked, json: options.json })
-    await showProgress(source.bytes ? client.importBytes(source.bytes, asked) : client.importPins(source.pins, asked), source, options)
+    const possible = await possibleAt(client, asked, source.notes).catch(error => Promise.reject(withAdvice(error, 0, options)))
+    let { pins: unchanged } = source.notes
+    if (rescue !== undefined && !options.dryRun) await rescue.run(client, source, { ...possible, json: options.json })
+    else {
+      const steps = source.bytes ? client.importBytes(source.bytes, possible) : client.importPins(source.pins, possible)
+      unchanged = (await showProgress(steps, source, options)).unchanged
+    }
+    if (possible === asked || unchanged === 0) return
+    noteLine('existing pins were left as they are, because this peer cannot change only some of their fields: upgrade it, and import again')
+    throw new Failed(undefined, { exitCode: incompleteExitCode })
   }
 })
+
+/**
+ * COMPAT(0.7.0): such a peer resets the fields that a line leaves out, so it only gets to add pins. It is known by refusing `setsFactors`.
+ * @returns `asked` itself if the peer can do that
+ */
+async function possibleAt(client: FlotillaClient, asked: ImportOptions, { isPartial }: SourceNotes): Promise<ImportOptions> {
+  if (asked.existing === 'keep' ? !asked.setsFactors : !isPartial) return asked
+  const probe: ImportOptions = { existing: 'keep', setsFactors: true, replicationMin: -1, replicationMax: -1, isTrial: true }
+  try {
+    await Array.fromAsync(client.importPins(Readable.from([]), probe))
+    return asked
+  } catch (error) {
+    if (!isFault(error, 'invalid')) throw error
+    return { ...asked, existing: 'keep', setsFactors: false }
+  }
+}
 
 function importOptionsOf({ keepExisting, replaceAll, replicationMin, replicationMax, dryRun = false }: ImportCall): ImportOptions {
   if (keepExisting && replaceAll) throw invalid('--keep-existing and --replace-all exclude each other: give one of them')
@@ -172,6 +201,7 @@ function printWarnings(notes: SourceNotes): void {
   if (bare === pins) warnIfIndirect(bare)
   if (failedThere > 0)
     noteLine(`${counted(failedThere, 'pin')} had failed at the service: "flotilla status --filter error" shows whether they are found now`)
+  if (notes.headerLine !== undefined) noteLine(skippedAbove(notes.headerLine))
   if (unusedColumns.length > 0) noteLine(`columns that were ignored: ${unusedColumns.join(', ')}`)
   if (indirect > 0) noteLine(`${counted(indirect, 'indirect pin')} left out: other pins of the list contain them`)
   if (expired > 0) noteLine(`${counted(expired, 'pin')} left out, because they have expired: ${some(expiredFirst, expired)}`)
@@ -200,8 +230,8 @@ async function* dryRunOnEmpty({ pins, expired, expiredFirst }: SourceNotes): Asy
 async function showProgress(
   steps: AsyncIterable<ImportProgress>,
   { share, notes }: ImportSource,
-  { json, dryRun }: ImportCall
-): Promise<void> {
+  call: ImportCall
+): Promise<ImportProgress> {
   using line = new ProgressLine()
   const started = performance.now()
   let last: ImportProgress = { pins: 0, added: 0, replaced: 0, unchanged: 0, done: true }
@@ -212,21 +242,29 @@ async function showProgress(
       line.show(`${Math.floor(100 * share())}%, ${counted(step.pins, 'pin')}, ${perSecond} a second`)
     }
   } catch (error) {
-    if (!(error instanceof ClusterError)) throw error
-    // ipfs-cluster imports only into a stopped peer, so its users stop the daemon first.
-    const offline = last.pins === 0 && error.code === 'peer_unreachable' ? '; for a stopped peer, add --offline' : ''
-    // Denied pins are reported after all others were imported.
-    if (dryRun || (error.fault.code === 'refused' && error.fault.isDenied)) throw error
-    const way = `imported pins stay; solve the problem and run it again${offline}`
-    throw new ClusterError(error.fault, `${error.message} (after at least ${counted(last.pins, 'pin')}: ${way})`, { cause: error })
+    throw withAdvice(error, last.pins, call)
   }
-  if (json) return printJson(importProgressJson.write({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))
-  const would = dryRun ? ' (dry run: nothing was changed)' : ''
-  const { pins, added, replaced, extended = 0, unchanged } = last
+  line.clear()
+  if (call.json) printJson(importProgressJson.write({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))
+  else printLine(`${summaryOf(last)}${call.dryRun ? ' (dry run: nothing was changed)' : ''}`)
+  if (last.keptExpiry) noteLine(`the input shortens the life of ${counted(last.keptExpiry, 'pin')}, which was not done: add --replace-all`)
+  return last
+}
+
+/** @param imported the pins that are known to be agreed */
+function withAdvice(error: unknown, imported: number, { dryRun }: ImportCall): unknown {
+  // Denied pins are reported after all others were imported.
+  if (!(error instanceof ClusterError) || dryRun || (error.fault.code === 'refused' && error.fault.isDenied)) return error
+  // ipfs-cluster imports only into a stopped peer, so its users stop the daemon first.
+  const offline = imported === 0 && error.code === 'peer_unreachable' ? '; for a stopped peer, add --offline' : ''
+  const way = `imported pins stay; solve the problem and run it again${offline}`
+  return new ClusterError(error.fault, `${error.message} (after at least ${counted(imported, 'pin')}: ${way})`, { cause: error })
+}
+
+function summaryOf(progress: ImportProgress): string {
+  const { pins, added, replaced, extended = 0, unchanged } = progress
   const gained = extended > 0 ? `, ${extended} with added requests` : ''
-  printLine(
-    `${counted(pins, 'pin')}: ${added} added${gained}, ${replaced - extended} replaced, ${unchanged} as they were${leftOut(last)}${would}`
-  )
+  return `${counted(pins, 'pin')}: ${added} added${gained}, ${replaced - extended} replaced, ${unchanged} as they were${leftOut(progress)}`
 }
 
 function leftOut({ expired = 0, expiredFirst = [] }: ImportProgress): string {

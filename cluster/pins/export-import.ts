@@ -6,10 +6,9 @@
  * no change that was made meanwhile.
  */
 
-import { isDeepStrictEqual } from 'node:util'
 import type { ReadOptions } from '../../src/api/call-options.ts'
 import { ClusterError, isFault } from '../../src/errors.ts'
-import { hasRequests, isPlacedByHand, type PinRequest, placedMarkOf, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
+import { hasRequests, requestsOf, storedForm, withRequests } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, ImportOptions, ImportProgress, Pin, StateExport } from '../../src/types.ts'
 import type { Consensus } from '../consensus/consensus.ts'
@@ -22,9 +21,10 @@ import { isSameBytes } from '../state/store/keys.ts'
 import { agreeSeveral } from './bulk-changes.ts'
 import { approximateBytes, inEntries } from './entries.ts'
 import { placed } from './holders.ts'
+import { type ExistingRule, importedPin } from './imported-pin.ts'
 import type { PinHooks } from './pin-hooks.ts'
 import type { PinsParts, Prepared } from './pins.ts'
-import { merged, expired as withoutExpired } from './request-edits.ts'
+import { expired as withoutExpired } from './request-edits.ts'
 
 export interface ExportImportParts extends Pick<PinsParts, 'clock' | 'candidates' | 'completeHolders' | 'requireState' | 'prefixOf'> {
   readonly time: Pick<PinsParts['time'], 'passedMs'>
@@ -69,7 +69,7 @@ export class ExportImport {
     const factors = options.replicationMin === undefined ? undefined : factorsOf(options, this.#defaults)
     const stop = new AbortController()
     const ended = signal === undefined ? stop.signal : AbortSignal.any([stop.signal, signal])
-    const tally = { added: 0, replaced: 0, unchanged: 0, extended: 0 }
+    const tally = { added: 0, replaced: 0, unchanged: 0, extended: 0, keptExpiry: 0 }
     const expired: Expired = { count: 0, first: [] }
     const progress = (done: boolean): ImportProgress => ({
       pins: tally.added + tally.replaced + tally.unchanged,
@@ -77,11 +77,13 @@ export class ExportImport {
       replaced: tally.replaced,
       unchanged: tally.unchanged,
       ...(tally.extended > 0 && { extended: tally.extended }),
+      ...(tally.keptExpiry > 0 && { keptExpiry: tally.keptExpiry }),
       ...(expired.count > 0 && { expired: expired.count, expiredFirst: [...expired.first] }),
       done
     })
     let outcome: { readonly error?: unknown } | undefined
-    const { existing = 'replace', isTrial = false, isFilling = false } = options
+    const { isTrial = false, isFilling = false } = options
+    const existing = options.existing === 'keep' && options.setsFactors && factors ? 'factors' : (options.existing ?? 'replace')
     const work = this.#merge(pins, { existing, isTrial, isFilling, factors, tally, expired, signal: ended }).then(
       () => (outcome = {}),
       error => (outcome = { error })
@@ -107,17 +109,19 @@ export class ExportImport {
     const denied = { count: 0, first: '' }
     const running = new Set<Promise<void>>()
     let batch: Pin[] = []
+    let unstated: Pin['unstated'][] = []
     let bytes = 0
     let failure: { readonly error: unknown } | undefined
     const send = () => {
-      const entry = this.#importBatch(batch, options)
+      const entry = this.#importBatch(batch, unstated, options)
         .then(merged => {
-          for (const key of ['added', 'replaced', 'unchanged', 'extended'] as const) tally[key] += merged[key]
+          for (const key of ['added', 'replaced', 'unchanged', 'extended', 'keptExpiry'] as const) tally[key] += merged[key]
         })
         .catch(error => (failure ??= { error }))
         .then(() => void running.delete(entry))
       running.add(entry)
       batch = []
+      unstated = []
       bytes = 0
     }
     try {
@@ -136,6 +140,7 @@ export class ExportImport {
           continue
         }
         batch.push(pin)
+        unstated.push(options.factors ? read.unstated?.filter(field => field !== 'replication') : read.unstated)
         bytes += approximateBytes(pin)
         if (batch.length >= entryPinsMax || bytes >= entryBytesMax) send()
         while (running.size >= entriesMax) await Promise.race(running)
@@ -152,7 +157,8 @@ export class ExportImport {
     throw new ClusterError({ code: 'refused', isDenied: true }, `${denied.first}: the import ${outcome} ${others}`)
   }
 
-  async #importBatch(batch: readonly Pin[], options: MergeOptions): Promise<Tally> {
+  /** @param unstated for each pin, the fields that neither its line nor an option states */
+  async #importBatch(batch: readonly Pin[], unstated: readonly Pin['unstated'][], options: MergeOptions): Promise<Tally> {
     const candidates = this.#parts.candidates()
     const pins = batch.map(pin => this.#withFactors(pin, options.factors))
     // A full cluster has no place for a new pin, but existing ones keep their holders.
@@ -162,11 +168,10 @@ export class ExportImport {
     const named = records.map((record, at) => (record.pin.allocations === pins[at]?.allocations ? undefined : pins[at]?.allocations))
     // Keep only the bytes of an entry while it is in flight. The pins of sixteen entries would fill V8's young generation, and be
     // promoted to the old one.
-    return this.#importEntry(encodeOperation({ type: 'merge', records, existing: 'keep' }), named, options)
+    return this.#importEntry(encodeOperation({ type: 'merge', records, existing: 'keep' }), { named, unstated }, options)
   }
 
-  /** @param named for each pin, the holders that the import names, if the entry has others */
-  async #importEntry(entry: Uint8Array, named: readonly (Pin['allocations'] | undefined)[], options: MergeOptions): Promise<Tally> {
+  async #importEntry(entry: Uint8Array, { named, unstated }: BesideEntry, options: MergeOptions): Promise<Tally> {
     const { consensus, pinset } = this.#parts
     const { isTrial, signal } = options
     const result = await this.#withRetry(async () => {
@@ -175,22 +180,23 @@ export class ExportImport {
       return pinset.dryRun(entry)
     }, signal)
     if (result.status !== 'merged') throw new Error('an import was answered as another operation')
-    if (result.unchanged === 0) return { ...result, extended: 0 }
+    if (result.unchanged === 0) return { ...result, extended: 0, keptExpiry: 0 }
     const decoded = decodeOperation(entry)
-    const pins =
-      decoded.type === 'merge' ? decoded.records.map(({ pin }, at) => ({ ...pin, allocations: named[at] ?? pin.allocations })) : []
-    const { replaced, extended } = await this.#withRetry(() => this.#mergeExisting(pins, options), signal)
-    return { added: result.added, replaced, extended, unchanged: Math.max(0, result.unchanged - replaced) }
+    const records = decoded.type === 'merge' ? decoded.records : []
+    const pins = records.map(({ pin }, at) => ({ ...pin, allocations: named[at] ?? pin.allocations, unstated: unstated[at] ?? [] }))
+    const changed = await this.#withRetry(() => this.#mergeExisting(pins, options), signal)
+    return { ...changed, added: result.added, unchanged: Math.max(0, result.unchanged - changed.replaced) }
   }
 
   /** This peer has applied the entry of these pins, so it knows every change before it. @returns how many pins were changed */
-  async #mergeExisting(pins: readonly Pin[], options: MergeOptions): Promise<Pick<Tally, 'replaced' | 'extended'>> {
-    const { pinset, candidates, completeHolders } = this.#parts
-    const changed = { replaced: 0, extended: 0 }
+  async #mergeExisting(pins: readonly Pin[], options: MergeOptions): Promise<Omit<Tally, 'added' | 'unchanged'>> {
+    const { pinset, candidates, completeHolders, prefixOf } = this.#parts
+    const changed = { replaced: 0, extended: 0, keptExpiry: 0 }
     for (let open = pins; open.length > 0; ) {
       options.signal.throwIfAborted()
       const present = await Promise.all(open.map(({ cid }) => pinset.get(cid)))
-      const merges = open.map((given, at) => present[at] && this.#onto(present[at], given, options))
+      const merges = open.map((given, at) => present[at] && importedPin(present[at], given, { existing: options.existing, prefixOf }))
+      if (open === pins) changed.keptExpiry = merges.filter(merge => merge?.keepsExpiry).length
       const complete = await Promise.all(
         present.map((before, at) => {
           const max = merges[at]?.pin.replicationMax ?? -1
@@ -218,35 +224,6 @@ export class ExportImport {
       open = again
     }
     return changed
-  }
-
-  /** The existing pin with the requests of the imported one. `undefined` if it stays as it is. `isExtended`: it only gains requests. */
-  #onto(before: Pin, given: Pin, { existing }: MergeOptions): { readonly pin: Pin; readonly isExtended?: boolean } | undefined {
-    if (before.type !== 'pin' || given.type !== 'pin') return existing === 'keep' ? undefined : { pin: given }
-    const { prefixOf } = this.#parts
-    const present = requestsOf(before)
-    const choose = (old: PinRequest, added: PinRequest): PinRequest => {
-      if (existing !== 'replace') return existing === 'keep' ? old : added
-      // An old backup must not undo what the owner of a token or a client of the pinning service has changed since.
-      const isOwned = old.key !== '' || prefixOf(old.name) !== undefined
-      return isOwned && old.created >= added.created ? old : endingNoEarlier(added, old)
-    }
-    // The present holders stay, so the choice of them does.
-    const resolve = (old: PinRequest, added: PinRequest): PinRequest => {
-      const request = choose(old, added)
-      return request === old || old.choice === undefined ? request : { ...request, choice: old.choice }
-    }
-    const requests = merged(present, requestsOf(given), { prefixOf, resolve })
-    if (requests.length === present.length && requests.every((request, at) => request === present[at])) return undefined
-    // A request may have been replaced by an equal one, or have given up the place of the base request.
-    const contentOf = (request?: PinRequest) => ({ ...request, key: '', isPlain: true })
-    const isExtended =
-      requests.length > present.length && present.every((old, at) => isDeepStrictEqual(contentOf(old), contentOf(requests[at])))
-    const isShared = requests.length > 1 || existing === 'keep'
-    const basis =
-      isShared && (before.mode === 'recursive' || given.mode === 'direct') ? { ...before, allocations: given.allocations } : given
-    const metadata = placedMarkOf(isPlacedByHand(before) ? before : given)
-    return { pin: withRequests({ ...basis, metadata }, requests), isExtended }
   }
 
   /** @returns for each change whether it was applied */
@@ -294,12 +271,6 @@ export class ExportImport {
   }
 }
 
-/** Keeps the later expiry. The imported file is older: the request may have been renewed or made permanent since. */
-function endingNoEarlier(added: PinRequest, { expireAt }: PinRequest): PinRequest {
-  const { expireAt: end, ...permanent } = added
-  return end === undefined || expireAt === undefined ? permanent : { ...added, expireAt: Math.max(end, expireAt) }
-}
-
 /** `undefined` if all requests of the pin have expired. */
 function unexpired(pin: Pin, nowMs: number): Pin | undefined {
   if (!hasRequests(pin)) return pin.expireAt === null || pin.expireAt > nowMs ? pin : undefined
@@ -308,7 +279,7 @@ function unexpired(pin: Pin, nowMs: number): Pin | undefined {
 }
 
 interface MergeOptions {
-  readonly existing: NonNullable<ImportOptions['existing']>
+  readonly existing: ExistingRule
   /** Replication factors for all pins, instead of their own. */
   readonly factors: Factors | undefined
   readonly isTrial: boolean
@@ -316,8 +287,15 @@ interface MergeOptions {
   readonly signal: AbortSignal
 }
 
+/** What the import knows of each pin of an entry, and the entry does not hold. */
+interface BesideEntry {
+  /** The holders that the import names, if the entry has others. */
+  readonly named: readonly (Pin['allocations'] | undefined)[]
+  readonly unstated: readonly Pin['unstated'][]
+}
+
 /** See `ImportProgress`. */
-type Tally = Record<'added' | 'replaced' | 'unchanged' | 'extended', number>
+type Tally = Record<'added' | 'replaced' | 'unchanged' | 'extended' | 'keptExpiry', number>
 
 interface Expired {
   count: number

@@ -8,8 +8,9 @@ import { copies } from './pin-options.ts'
 
 export const importOptions = lazy(() =>
   z.object({
-    existing: oneOf(['replace', 'replace-all', 'keep']).meta({
-      description: 'what happens to existing pins: `replace`; `replace-all`, so that pins may also end earlier than now; `keep`',
+    existing: oneOf(['replace', 'replace-all', 'keep', 'factors']).meta({
+      description:
+        'what happens to existing pins: `replace` the fields that a line states; `replace-all`, so that pins may also end earlier than now; `keep`; `factors`, which sets only `replication-min` and `replication-max`',
       absent: '`replace`'
     }),
     fill: flag().meta({
@@ -26,8 +27,9 @@ export function importOptionsOf(asked: OutputOf<typeof importOptions>): ImportOp
   const { existing, fill, 'replication-min': replicationMin, 'replication-max': replicationMax } = asked
   if ((replicationMin === undefined) !== (replicationMax === undefined))
     throw invalid('replication-min and replication-max of an import go together: give both or none')
+  if (existing === 'factors' && replicationMin === undefined) throw invalid('existing=factors needs replication-min and replication-max')
   return {
-    ...(existing && { existing }),
+    ...(existing === 'factors' ? { existing: 'keep', setsFactors: true } : existing && { existing }),
     ...(fill && { isFilling: true }),
     ...(replicationMin !== undefined && { replicationMin }),
     ...(replicationMax !== undefined && { replicationMax })

@@ -6,6 +6,7 @@ import { invalid } from '../errors.ts'
 import { withAuthor } from '../pin-requests.ts'
 import { utf8Bytes } from '../text/bytes.ts'
 import type { Pin } from '../types.ts'
+import { withoutFields } from './stated-fields.ts'
 
 /** Longest line, in bytes. A status of a thousand peers has about 500 kB. */
 export const lineBytesMax = 16 << 20
@@ -43,9 +44,11 @@ export async function* withoutTrailerLine(body: AsyncIterable<Uint8Array>): Asyn
 /**
  * A pin as a line of an export, which has only the fields of ipfs-cluster. The author is in the
  * metadata, as the cluster stores it: ipfs-cluster keeps it there, and flotilla 0.2.0 refuses a file with `created_by`.
+ * A pin that was read from a line with only some fields is written with only those.
  */
 export function exportLine(pin: Pin): string {
   const json = exportedPinToJson(pin)
+  if (pin.unstated !== undefined) return `${JSON.stringify(withoutFields(json, pin.unstated))}\n`
   const author = json.created_by
   return `${JSON.stringify(author === undefined ? json : { ...json, metadata: withAuthor(json.metadata ?? {}, author), created_by: undefined })}\n`
 }

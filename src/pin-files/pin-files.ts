@@ -10,21 +10,23 @@ import { pinFields, pinFromJson, pinTypes } from '../api/json/pins.ts'
 import { textField, texts } from '../api/json/values.ts'
 import { ClusterError, invalid, messageOf } from '../errors.ts'
 import { shorten, tryCid } from '../text/codec.ts'
+import { nearMiss } from '../text/near-miss.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
 import { JsonDocuments } from './json-documents.ts'
 import { type ServicePage, type ServiceUpload, servicePageOf, serviceUploadOf } from './service-lists.ts'
-import { PinTable } from './tables.ts'
+import { unstatedIn } from './stated-fields.ts'
+import { mayHaveCid, PinTable } from './tables.ts'
 import { textLines } from './text-file.ts'
 
 /** Observations about the file, filled in while it is read. */
 export interface PinFileNotes {
   /** Whether the file is an export of this version: UTF-8, one pin on each line. Valid after the last pin. */
   isExport: boolean
-  /** Whether the file has only CIDs, modes and names. Valid after the last pin. */
+  /** Whether the file only lists CIDs, as a table, a Kubo or a service does, and has no JSON of a pin. Valid after the last pin. */
   isList: boolean
-  /** Whether a JSON document of a pin has more than that. */
-  hasOptions?: boolean
+  /** Whether a pin in it states only some of its fields. */
+  isPartial?: boolean
   /** Skipped lines of `ipfs pin ls`: blocks that are pinned through another pin of the list. */
   indirect: number
   /** Number of bare CIDs, without a type or a name. */
@@ -37,7 +39,7 @@ export interface PinFileNotes {
   servicePages?: { readonly listed: number; readonly total: number; readonly hasNext: boolean }
   /** Set by a caller that wants only CIDs. Any document with a `cid`, such as a status, is then accepted. */
   readonly needsOnlyCids?: boolean
-  /** Set by a caller that takes only JSON documents of pins. Their unknown fields are never refused, because other programs add some. */
+  /** Set by a caller that takes only JSON documents of pins. Other programs add unknown fields, so only near misses are refused. */
   readonly takesOnlyPins?: boolean
   /** Fields that this version does not know and has left out, at most {@link unknownFieldsMax}. */
   unknownFields?: readonly string[]
@@ -45,6 +47,8 @@ export interface PinFileNotes {
   hasNextPage?: boolean
   /** Columns of a table that are not options of a pin. */
   unusedColumns?: readonly string[]
+  /** The line of a table's header, if a title or empty rows above it were skipped. */
+  headerLine?: number
 }
 
 interface Reader {
@@ -56,6 +60,7 @@ interface Reader {
 
 /** @throws ClusterError `invalid` with the line number */
 export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFileNotes): AsyncGenerator<Pin, void, undefined> {
+  notes.isList = true
   let reader: Reader | undefined
   const encoding = { isPlain: true }
   let pins = 0
@@ -69,6 +74,7 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
         reader ??= readerOf(part, line, notes)
         for (const pin of reader.read(part, line, isPiece)) {
           pins++
+          if (pin.unstated !== undefined) notes.isPartial = true
           yield pin
         }
       }
@@ -88,8 +94,13 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
  * The CIDs of a file that {@link pinsInFile} reads, of what `pin ls` prints, or of any JSON documents with a `cid`.
  * @throws ClusterError `invalid` with the line number, `refused` if there are none
  */
-export async function* cidsInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Cid, void, undefined> {
-  for await (const { cid } of listedInFile(bytes)) yield cid
+export async function* cidsInFile(bytes: AsyncIterable<Uint8Array>, options?: ListOptions): AsyncGenerator<Cid, void, undefined> {
+  for await (const { cid } of listedInFile(bytes, options)) yield cid
+}
+
+export interface ListOptions {
+  /** Gets a sentence on what was skipped, after the last CID. */
+  readonly onNote?: (note: string) => void
 }
 
 /** A CID in a list, with the requests that the line is about if it is not about all. */
@@ -99,8 +110,15 @@ export interface Listed extends Pick<Pin, 'cid' | 'matched'> {
 }
 
 /** As {@link cidsInFile}. */
-export function listedInFile(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Listed> {
-  return pinsInFile(bytes, { isExport: true, isList: false, indirect: 0, needsOnlyCids: true })
+export async function* listedInFile(bytes: AsyncIterable<Uint8Array>, { onNote }: ListOptions = {}): AsyncIterable<Listed> {
+  const notes: PinFileNotes = { isExport: true, isList: false, indirect: 0, needsOnlyCids: true }
+  yield* pinsInFile(bytes, notes)
+  if (notes.headerLine !== undefined) onNote?.(skippedAbove(notes.headerLine))
+}
+
+/** The note for {@link PinFileNotes.headerLine}. */
+export function skippedAbove(headerLine: number): string {
+  return `the table begins in line ${headerLine}: what stands above its header has no CID, and was skipped`
 }
 
 /**
@@ -147,8 +165,7 @@ function withoutComment(text: string): string {
 }
 
 /**
- * Reads JSON documents of pins only: an export, a list or pages. Lists of CIDs are refused, because they would reset the options of
- * existing pins. There may be no pins.
+ * Reads JSON documents of pins only: an export, a list or pages. There may be no pins.
  *
  * @returns the pins, and notes that are complete after the last one. Reading throws ClusterError `invalid` with the line number
  */
@@ -161,10 +178,45 @@ export function pinsOfExport(bytes: AsyncIterable<Uint8Array>): { readonly pins:
 function readerOf(text: string, line: number, notes: PinFileNotes): Reader {
   if (notes.takesOnlyPins || /^\s*[{[]/.test(text)) return jsonReader(notes)
   notes.isExport = false
-  notes.isList = true
   // The name after a CID may look like the header of a table.
   if (tryCid(/\S+/.exec(text)?.[0] ?? '') !== undefined) return listReader(notes)
-  return /^\s*"?sep=.?"?\s*$/i.test(text) ? afterSeparator(notes) : (tableReader(text, line, notes) ?? listReader(notes))
+  return /^\s*"?sep=.?"?\s*$/i.test(text) ? afterSeparator(notes) : (tableReader(text, line, notes) ?? listOrTitle(text, line, notes))
+}
+
+/** The most lines above the header of a table. */
+const titleLinesMax = 100
+
+/** Chooses by the first line, which is not the header of a table. The reader still has to read this line. */
+function listOrTitle(text: string, line: number, notes: PinFileNotes): Reader {
+  if (mayHaveCid(text)) return listReader(notes)
+  try {
+    listReader({ ...notes }).read(text, line, false)
+    return listReader(notes)
+  } catch (refusal) {
+    return belowTitle(refusal, notes)
+  }
+}
+
+/**
+ * Skips lines without anything like a CID up to the header of a table, which can neither drop nor invent a pin.
+ * @param refusal of the first line, for a file that turns out to be no such table
+ */
+function belowTitle(refusal: unknown, notes: PinFileNotes): Reader {
+  let table: Reader | undefined
+  let skipped = 0
+  return {
+    read(text, line, isPiece) {
+      if (table !== undefined) return table.read(text, line, isPiece)
+      if (isPiece || mayHaveCid(text) || skipped++ > titleLinesMax) throw refusal
+      table = tableReader(text, line, notes)
+      notes.headerLine = line
+      return table?.read(text, line, isPiece) ?? []
+    },
+    end(line) {
+      if (table === undefined) throw refusal
+      table.end?.(line)
+    }
+  }
 }
 
 /** Skips the line `sep=…` of spreadsheets. The header of the table also shows the separator. */
@@ -197,7 +249,7 @@ function jsonReader(notes: PinFileNotes): Reader {
 }
 
 function tableReader(head: string, line: number, notes: PinFileNotes): Reader | undefined {
-  const table = at(line, () => PinTable.under(head))
+  const table = at(line, () => PinTable.under(head, { needsOnlyCids: notes.needsOnlyCids ?? false }))
   if (table === undefined) return undefined
   notes.unusedColumns = table.unused
   let isHead = true
@@ -248,7 +300,6 @@ function at<T>(line: number, work: () => T): T {
 function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
   if (typeof value === 'string' && !notes.takesOnlyPins) {
     notes.isExport = false
-    notes.isList = true
     notes.bare = (notes.bare ?? 0) + 1
     return [plainPin(value, {})]
   }
@@ -267,7 +318,6 @@ function pinsOfDocument(value: unknown, notes: PinFileNotes): readonly Pin[] {
   if (from.trailers !== undefined) return []
   if (notes.takesOnlyPins) return [pinOf(from, notes)]
   const page = servicePageOf(from)
-  notes.isList = from.Keys !== undefined || from.Cid !== undefined || from.pin !== undefined || page !== undefined
   // `ipfs pin ls --enc=json`, and the same with --stream.
   if (from.Keys !== undefined)
     return Object.entries(objectOf(from.Keys, 'Keys')).flatMap(([cid, pin]) => kuboPin(cid, objectOf(pin, cid), notes))
@@ -291,7 +341,6 @@ function pinsOfPage({ items, total, hasNext }: ServicePage, notes: PinFileNotes)
 
 function pinsOfUpload({ cid, name, isUnpinned, unusedFields }: ServiceUpload, notes: PinFileNotes): readonly Pin[] {
   notes.isExport = false
-  notes.isList = true
   for (const field of unusedFields) noteUnknown(field, notes)
   if (!isUnpinned) return [plainPin(textField({ cid }, 'cid'), { name })]
   notes.unpinnedThere = (notes.unpinnedThere ?? 0) + 1
@@ -332,7 +381,6 @@ function fromLegacyFormat({ recursive, ...from }: Json, notes: PinFileNotes): Js
 const pinFieldNames = pinFields.map(({ name }) => name)
 /** A pin in a page also has what was observed of its copies. */
 const knownFields = new Set([...pinFieldNames, 'size', 'peer_map', 'owners', 'owner_count'])
-const listFields = ['cid', 'name', 'mode']
 const unknownFieldsMax = 20
 const fieldLengthMax = 100
 
@@ -345,14 +393,20 @@ function pinOf(from: Json, notes: PinFileNotes): Pin {
   for (const field in from) {
     if (knownFields.has(field)) continue
     // A misspelt option would be lost. A field of a later version must not block a restore.
+    const meant = isByProgram ? undefined : nearMiss(field, pinFieldNames)
+    if (meant !== undefined && from[meant] === undefined) throw new Error(`the field "${field}" is not known: did you mean "${meant}"?`)
     if (!isByProgram && !notes.takesOnlyPins)
       throw new Error(`the field "${shorten(field)}" is not known: a pin has ${pinFieldNames.join(', ')}`)
     noteUnknown(field, notes)
   }
-  notes.hasOptions ||= Object.keys(from).some(field => !listFields.includes(field))
-  notes.isList = !notes.hasOptions
+  notes.isList &&= Object.keys(from).length === 1
   requireKnownChoices(from)
-  return pinFromJson(from)
+  return statedPin(from)
+}
+
+function statedPin(from: Json): Pin {
+  const unstated = unstatedIn(from)
+  return unstated.length === 0 ? pinFromJson(from) : { ...pinFromJson(from), unstated }
 }
 
 /** Of a pin in a filtered list, of a request, or of an entry in the trash. */
@@ -423,5 +477,5 @@ function kuboPin(cid: string, { Type: type, Name: name }: Json, notes: PinFileNo
 
 /** A pin without a time, so that importing the same list again changes nothing. Some programs pad names with NULs. */
 function plainPin(cid: string, { name = '', ...options }: Json): Pin {
-  return pinFromJson({ cid: typedCid(cid), name: String(name).replace(/\0+$/, ''), ...options })
+  return statedPin({ cid: typedCid(cid), name: String(name).replace(/\0+$/, '') || undefined, ...options })
 }

@@ -147,10 +147,11 @@ const samples: Readonly<Record<string, Sample>> = {
       'with another head': text => text.replace('cid,name', ' CID , "Name" '),
       'with empty rows and columns': text => `${text.replaceAll('\n', ',,\n')},,,\n`,
       'with a column of remarks': text => text.replace('name', 'name,remarks').replace('Zürich', 'Zürich,mine').replace(/\n$/, ',\n'),
+      'under a title': text => `My pins\n\n${text}`,
       'with line ends of old Macs': text => text.replaceAll('\n', '\r')
     },
     alsoRefused: {
-      'under a title': [text => `My pins\n\n${text}`, /line 1: expected an export, .*"cid,name"/],
+      'with a total': [text => `${text}Total,2\n`, /line 4: "Total" is not a CID/],
       'with a date of expiry': [text => text.replace('name', 'name,expires'), /line 1: the column "expires" cannot be read/],
       'as a workbook': [() => Buffer.from('PK\u0003\u0004…'), /as CSV/],
       'with its head alone': [() => 'cid,name\n', /no pins in it/]

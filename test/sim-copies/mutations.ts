@@ -138,9 +138,9 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'imports-an-earlier-expiry',
-    file: 'pins/export-import',
-    line: 'endingNoEarlier(added, old)',
-    wrong: 'added'
+    file: 'pins/imported-pin',
+    line: 'endingNoEarlier(request, old)',
+    wrong: 'request'
   },
   {
     name: 'acknowledges-an-upload-by-its-own-state',

@@ -49,7 +49,7 @@ const addCommand = command({
       .example('$0 pin add --wait=all --meta owner=ann bafybei…', 'returns when all copies are complete'),
   async handler(options) {
     const wanted = { ...pinOptionsOf(options), ...(options.mode && { mode: options.mode }) }
-    await using input = await inputItems(options.targets, { parseArgument: typedTarget, parseList: targetsInFile })
+    await using input = await inputItems(options.targets, { parseArgument: typedTarget, parseList: bytes => targetsInFile(bytes) })
     if (options.wait && input.count > awaitedMax)
       throw invalid(`--wait takes at most ${awaitedMax} pins: leave it out, and see "flotilla status" for the progress`)
     if (input.isList) warnIfIndirect(input.count)

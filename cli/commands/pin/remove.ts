@@ -4,7 +4,7 @@ import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
-import { listedInFile } from '../../../src/pin-files/pin-files.ts'
+import { type ListOptions, listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { requestsOf, storedForm, withRequests } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { isPath, tryCid } from '../../../src/text/codec.ts'
@@ -92,8 +92,8 @@ function removalOf(argument: string): Removal {
   return { target: tryCid(/^\/ipfs\/([^/]+)\/?$/.exec(target)?.[1] ?? '') ?? target }
 }
 
-async function* removalsInFile(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Removal> {
-  for await (const { cid, matched } of listedInFile(bytes)) yield { target: cid, matched }
+async function* removalsInFile(bytes: AsyncIterable<Uint8Array>, options?: ListOptions): AsyncIterable<Removal> {
+  for await (const { cid, matched } of listedInFile(bytes, options)) yield { target: cid, matched }
 }
 
 /** @returns the pin with the removed requests */

@@ -3,7 +3,7 @@ import type { Argv } from 'yargs'
 import type { OfOwner } from '../../../src/api/call-options.ts'
 import { hasFilter, type TrashFilter } from '../../../src/api/trash.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
-import { type Listed, listedInFile } from '../../../src/pin-files/pin-files.ts'
+import { type Listed, type ListOptions, listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import { inputItems } from '../../input-items.ts'
@@ -100,9 +100,9 @@ export function requireExplicit({ isAll }: Selection, { all }: { readonly all: b
   if (all && !isAll) throw invalid('give either a filter or --all, not both')
 }
 
-async function* parseList(bytes: AsyncIterable<Uint8Array>): AsyncIterable<Listed> {
+async function* parseList(bytes: AsyncIterable<Uint8Array>, options?: ListOptions): AsyncIterable<Listed> {
   try {
-    yield* listedInFile(bytes)
+    yield* listedInFile(bytes, options)
   } catch (error) {
     throw isFault(error, 'invalid') ? invalid(`${error.message} (of the trash, take "flotilla trash ls --json")`, error) : error
   }

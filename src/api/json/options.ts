@@ -51,9 +51,9 @@ export function writePinOptions(options: PinOptions): URLSearchParams {
   return query
 }
 
-export function writeImportOptions({ existing, replicationMin, replicationMax, isFilling }: ImportOptions): URLSearchParams {
+export function writeImportOptions({ existing, setsFactors, replicationMin, replicationMax, isFilling }: ImportOptions): URLSearchParams {
   return queryOf({
-    existing,
+    existing: existing === 'keep' && setsFactors ? 'factors' : existing,
     fill: isFilling,
     'replication-min': replicationMin || undefined,
     'replication-max': replicationMax || undefined

@@ -25,7 +25,8 @@ async function read(file: string | Uint8Array, pieceBytes = 7): Promise<{ pins: 
   const pieces = async function* () {
     for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes)
   }
-  return { pins: await collect(pinsInFile(pieces(), notes)), notes }
+  const all = await collect(pinsInFile(pieces(), notes))
+  return { pins: all.map(({ unstated: _, ...pin }) => pin), notes }
 }
 
 test('JSON is read however it is laid out and encoded', async () => {
@@ -224,7 +225,8 @@ test('what is not certain is refused with its line and its cause', async () => {
     [`[${good.trim()},\n`, /^line 1: what begins there has no end/],
     [`${good}{"cid":"${a}"\n${good}`, /^line 2: it is not a JSON document/],
     [`${good}{"cid":"${a}",}\n${good}`, /^line 2: it is not a JSON document/],
-    [`${good}\n{"cid":"${a}","naem":"x"}`, /^line 3: the field "naem" is not known: a pin has .*name/],
+    [`${good}\n{"cid":"${a}","naem":"x"}`, /^line 3: the field "naem" is not known: did you mean "name"/],
+    [`{"cid":"${a}","title":"x"}`, /^line 1: the field "title" is not known: a pin has .*name/],
     [`{"cid":"${a}","replication_factor_min":2}`, /^line 1: the field "replication_factor_max" is missing/],
     [`{"cid":"${a}","type":"pni"}`, /^line 1: the field "type" is not one of pin/],
     [`{"cid":"${a}","mode":"Direct"}`, /^line 1: the field "mode" is neither/],
@@ -233,7 +235,7 @@ test('what is not certain is refused with its line and its cause', async () => {
     [`${a},name\n`, /^line 1: expected an export, .* a table whose first line is "cid,name"/],
     [`cid,expires\n${a},7`, /^line 1: the column "expires" cannot be read: a table has cid, name and type, so take it out/],
     [`{"cid":"${a}","replication_factor_min":2,"replication_factor_max":null}`, /^line 1: the field "replication_factor_max" is missing/],
-    [`cid,name\n${a}`, /^line 2: it has 1 columns, and the first line 2/],
+    [`cid,name\n${a}`, /^line 2: it has 1 columns, and the header 2/],
     [`${good}${'x'.repeat(lineBytesMax + 1)}`, /^line 2 is longer than 16 MiB/],
     [`{"cid":"${a}","name":[\n${`"${'x'.repeat(1_000)}",\n`.repeat(lineBytesMax / 1_000)}`, /^line 1: what begins there is longer/]
   ]
@@ -308,10 +310,50 @@ test('the pages of a service are counted together', async () => {
   assert.deepEqual(await pagesOf(first, { files: [] }), { listed: 1, total: 0, hasNext: false })
 })
 
-test('JSON with only CIDs and names is a list, unless any pin in it has an option', async () => {
-  const named = { cid: a, name: 'site' }
-  assert.equal((await read(JSON.stringify([named, { cid: b }]))).notes.isList, true)
-  assert.equal((await read(JSON.stringify([{ cid: b, metadata: { year: '2026' } }, named]))).notes.isList, false)
+test('JSON of pins is a list only if it has nothing but CIDs, and each pin knows what its own line leaves out', async () => {
+  assert.equal((await read(JSON.stringify([a, { cid: b }]))).notes.isList, true)
+  assert.equal((await read(JSON.stringify([{ cid: a, name: 'site' }, b]))).notes.isList, false)
+  const text = `${exportLine(examplePin)}${JSON.stringify({ ...documents[0], name: null, metadata: undefined })}`
+  const pins = await collect(pinsInFile(streamOf([Buffer.from(text)]), { isExport: true, isList: false, indirect: 0 }))
+  assert.deepEqual(
+    pins.map(({ unstated }) => unstated),
+    [undefined, ['name', 'metadata']]
+  )
+})
+
+test('a title and empty rows above the header of a table are skipped with a note, unless they may have a CID', async () => {
+  const table = `cid;name\r\n${a};n\r\n`
+  for (const [above, headerLine] of [
+    ['Pins of the archive;\r\n;\r\n', 3],
+    ['"";""\n', 2],
+    ['sep=;\n"Two\nlines";\n\nExported 2026-05-11, 1.234 CIDs\n', 6]
+  ] as const) {
+    const { pins, notes } = await read(`${above}${table}`)
+    assert.deepEqual([pins, notes.headerLine], [[pinFromJson({ cid: a, name: 'n' })], headerLine])
+  }
+  assert.equal((await read(table)).notes.headerLine, undefined)
+  const cid = testCid(1)
+  const refused = [
+    [`Archive\n${cid};forgotten\n${table}`, 1],
+    [`${cid.slice(0, -9)};cut off\n${table}`, 1],
+    [`Contents of ${cid}\n${table}`, 1],
+    [`Archive\n${a}\n`, 1],
+    ['Archive\nof nothing\n', 1],
+    [`${'Archive\n'.repeat(200)}${table}`, 1],
+    [`Archive\n${table};without a CID\n`, 4],
+    [`Archive\n${table}Total;1\n`, 4]
+  ] as const
+  for (const [file, line] of refused) await assert.rejects(read(file), new RegExp(`^ClusterError: line ${line}: `), file)
+})
+
+test('a command that needs only CIDs ignores the other columns, but no CID outside its column', async () => {
+  const notes: string[] = []
+  const cids = (text: string) => collect(cidsInFile(streamOf([Buffer.from(text)]), { onNote: note => notes.push(note) }))
+  const text = `Archive\ncid,name,copies,type,name\n${a},n,3,pdf,m,a remark\n${b}\n${inline('c')},,,indirect\n`
+  assert.deepEqual(await cids(text), [a, b])
+  assert.match(notes.join(), /^the table begins in line 2/)
+  await assert.rejects(cids(`cid,name\n${a},n,${b}\n`), /line 2: .* stands in a column without a head/)
+  await assert.rejects(cids(`cid,name\n${a},n\n,forgotten\n`), /line 3: /)
 })
 
 test('a line of "flotilla pin ls" gives its CID, with any copies and with a size', async () => {
