@@ -13,15 +13,21 @@ import type { CommonOptions } from './connection.ts'
 import { helpOf, type Program } from './help.ts'
 import { Failed, noteLine, printJson, printLines } from './output.ts'
 import { ownVersion } from './own-version.ts'
+import { outlivesTerminal } from './stop-signals.ts'
 import { type FailedCall, usageError } from './usage-errors.ts'
 
 /** @param args the arguments after the program name */
 export async function main(args: readonly string[]): Promise<void> {
-  endQuietlyWithoutReader()
+  const output: Output = { isListing: false, isLost: false }
+  outliveOutput(output)
+  if (outlivesTerminal()) process.on('SIGHUP', () => {})
   const isJson = optionsIn(args).includes('--json')
   try {
     let helpPath: readonly string[] | undefined
-    await commandLine(args, ownVersion(), path => (helpPath = path)).parseAsync()
+    const parser = commandLine(args, ownVersion(), path => (helpPath = path))
+    await parser
+      .middleware(() => void (output.isListing = longLists.includes(internalsOf(parser).getContext().commands.join(' '))))
+      .parseAsync()
     if (helpPath !== undefined) printLines(await helpOf(allCommands, helpPath, process.stdout.columns || 80))
   } catch (thrown) {
     // yargs throws the errors of its tokenizer past its own `fail`.
@@ -31,7 +37,7 @@ export async function main(args: readonly string[]): Promise<void> {
       return
     }
     process.exitCode = isFault(error, 'invalid') ? 2 : 1
-    report(error, { isJson })
+    report(error, { isJson: isJson && !output.isLost })
   }
 }
 
@@ -41,10 +47,14 @@ interface Internals {
   getUsageInstance(): { cacheHelpMessage(): void; showHelp(): void }
 }
 
+function internalsOf(parser: object): Internals {
+  return (parser as { getInternalMethods(): Internals }).getInternalMethods()
+}
+
 /** @param onHelp is called in place of a command whose help is asked for */
 export function commandLine(args: readonly string[], version: string, onHelp?: (path: readonly string[]) => void) {
   const parser = yargs(escapeArguments(withWholeSizes(args)).map(withWaitValue))
-  const internals = (parser as unknown as { getInternalMethods(): Internals }).getInternalMethods()
+  const internals = internalsOf(parser)
   const usage = internals.getUsageInstance()
   // yargs would render its own help in advance, which takes longer than many commands.
   usage.cacheHelpMessage = () => {}
@@ -118,6 +128,12 @@ const commandGroups: Readonly<Record<string, readonly Command[]>> = {
 }
 
 const commands = Object.values(commandGroups).flat()
+
+/** These only list, and their output can be long or endless. So they end when their reader does. */
+export const longLists: readonly string[] = [
+  ...['status', 'events', 'pin ls', 'pin requests', 'pin explain', 'trash ls'],
+  ...['state export', 'backup ls', 'backup diff']
+]
 
 /** The whole command line, as one command. */
 export const allCommands: Program = {
@@ -216,10 +232,25 @@ function stackFramesOf({ stack = '', message }: Error): readonly string[] {
     .filter(line => /^ +at /.test(line))
 }
 
-/** Ends without an error if the reader of the output has ended, as in `flotilla pin ls | head`. */
-function endQuietlyWithoutReader(): void {
+interface Output {
+  isListing: boolean
+  /** A write to stdout has failed, so an error goes to stderr, also with `--json`. */
+  isLost: boolean
+}
+
+/**
+ * A command finishes its work although nobody reads its output any more, as after `| head` or without its terminal. So the exit code always
+ * tells how the work went. Only a list ends at once. Output that is lost in another way, as on a full disk, is a failure.
+ */
+function outliveOutput(output: Output): void {
+  process.stderr.on('error', () => {})
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code !== 'EPIPE') throw error
-    process.exit()
+    const isReaderGone = error.code === 'EPIPE' || error.code === 'ECONNRESET' || (error.code === 'EIO' && process.stdout.isTTY)
+    if (!isReaderGone && !output.isLost) {
+      process.exitCode ||= 1
+      noteLine(`flotilla: the output cannot be written, and is incomplete: ${error.message}`)
+    }
+    output.isLost = true
+    if (output.isListing) process.exit()
   })
 }

@@ -2,6 +2,7 @@
 
 import widthOf from 'string-width'
 import type { Json } from '../src/api/json/fields.ts'
+import { refused } from '../src/errors.ts'
 import { formatSize } from '../src/text/size.ts'
 import type { Transfer } from '../src/types.ts'
 
@@ -43,6 +44,16 @@ export function printLine(text = ''): void {
 
 export function printLines(lines: readonly string[]): void {
   for (const line of lines) printLine(line)
+}
+
+/**
+ * Prints output that is the work of a command, such as a new secret or a CAR. Other output may be lost without a failure.
+ * @param lost says what is lost if nobody gets it, and the way on
+ * @throws ClusterError `refused`
+ */
+export async function deliver(output: string | Uint8Array, lost: string): Promise<void> {
+  const error = await new Promise(resolve => process.stdout.write(output, resolve))
+  if (error) throw refused(`the output is closed or full, so ${lost}`)
 }
 
 /** Prints a line to stderr: errors, and notes that do not belong to the result. */

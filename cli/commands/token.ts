@@ -26,6 +26,7 @@ import { type CommonOptions, connect } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
 import {
   ago,
+  deliver,
   formatUtc,
   noteLine,
   ProgressLine,
@@ -76,8 +77,7 @@ const addCommand = command({
       ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(size !== undefined && { bytesMax: parseSize('--max-bytes', size) })
     })
-    if (options.json) printJson(newTokenJson.write(made))
-    else printLine(made.token.reveal())
+    await deliverSecret(name, options.json ? JSON.stringify(newTokenJson.write(made)) : made.token.reveal())
     noteRemarks([made])
     noteLine('If a port has neither passwords nor flotilla.require_token, callers without a token may still do everything there.')
   }
@@ -165,8 +165,8 @@ const rotateCommand = command({
     const graceMs = grace === undefined ? undefined : parseValidity('--grace', grace)
     await using client = connect(options)
     const token = await client.rotateToken(name, { graceMs })
-    if (options.json) return printJson(rotatedTokenJson.write(token))
-    printLine(token.token.reveal())
+    await deliverSecret(name, options.json ? JSON.stringify(rotatedTokenJson.write(token)) : token.token.reveal())
+    if (options.json) return
     if (!token.graceUntil) noteLine('The previous secret has ended.')
     else noteLine(`The previous secret is valid until ${formatUtc(token.graceUntil)}, or until "flotilla token edit ${name} --end-grace".`)
     if (token.isExpired) noteLine(`The token has expired: "flotilla token edit ${name} --for 90d" makes it valid again.`)
@@ -339,4 +339,8 @@ function noteUnconfirmed({ unconfirmed }: RemovedToken, consequence: string): vo
 function parseCount(option: string, text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw invalid(`${option} takes a number in digits alone, such as 1000, or "${unlimited}", not "${text}"`)
   return Number(text)
+}
+
+function deliverSecret(name: string, line: string): Promise<void> {
+  return deliver(`${line}\n`, `the new secret of the token is lost: "flotilla token rotate ${shellWord(name)}" makes another`)
 }

@@ -21,6 +21,7 @@ import { joinTargetOf } from '../folder/invitation-file.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { openMembershipFile } from '../folder/membership-file.ts'
 import { identityOf } from '../folder/peer-folder.ts'
+import { stopSignals } from '../stop-signals.ts'
 import { untilSpace } from './disk-space.ts'
 import { foreignPins } from './foreign-pins.ts'
 import { type PeerSettings, peerSettings } from './peer-settings.ts'
@@ -44,7 +45,7 @@ export const daemonCommand = command({
       .example('$0 daemon --bootstrap /ip4/10.0.0.1/tcp/9096', 'join the cluster of the peer at this address')
       .epilogue(
         'The folder is $FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else ~/.flotilla; "flotilla init" creates it. Logs are JSON lines on stdout. ' +
-          'On SIGTERM and Ctrl-C it finishes running requests, and exits.'
+          'On SIGTERM and Ctrl-C it finishes running requests, and exits. Under nohup it outlives its terminal.'
       ),
   // Addresses are parsed first, so that a usage error is reported before anything is read or locked.
   handler: async ({ bootstrap }) => runDaemon({ bootstrap: bootstrap.flatMap(addressesIn) })
@@ -67,7 +68,7 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
   for (const reason of doubts) log.warn({ reason }, 'a value of the configuration may be a mistake')
   if (config.cluster.secret === null) log.warn({}, 'cluster.secret is empty: anybody who reaches this peer can join the cluster')
   const stop = new AbortController()
-  for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
+  for (const name of stopSignals()) {
     process.once(name, () => {
       log.info({ signal: name }, 'stopping')
       stop.abort(new Error(`stopped by ${name}`))

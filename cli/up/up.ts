@@ -22,6 +22,7 @@ import { lockFolder } from '../folder/lock.ts'
 import { exists, identityOf, initFolder } from '../folder/peer-folder.ts'
 import { noteLine, noteWrapped, printJson, printLine, printLines, roleOf, shellWord, tableOf } from '../output.ts'
 import { isReady } from '../probe.ts'
+import { stopSignals } from '../stop-signals.ts'
 import { openInBrowser } from './browser.ts'
 import { type Consensus, consensusOf, endpointOf, startEtcd } from './etcd.ts'
 import { kuboIsUp } from './local-kubo.ts'
@@ -120,7 +121,7 @@ async function up(options: UpOptions): Promise<void> {
   const stop = new AbortController()
   const ending = new AbortController()
   const running: Running = { peers: [], nodes: [], tasks: [] }
-  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+  for (const name of stopSignals()) {
     process.on(name, () => {
       if (stop.signal.aborted) for (const child of [...running.peers, ...running.nodes]) child.kill()
       stop.abort(new Error(`stopped by ${name}`))

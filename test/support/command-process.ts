@@ -18,6 +18,8 @@ interface Call {
   readonly cwd?: string | undefined
   /** The path of another `bin.js`, such as that of a release. */
   readonly program?: string
+  /** `closed`: every write to stdout fails as on a pipe without a reader. `hung up`: the process gets SIGHUP at its first write. */
+  readonly output?: 'closed' | 'hung up' | undefined
 }
 
 export interface Outcome {

@@ -1,6 +1,5 @@
 /** `flotilla backup ls` for the files below a CID, and `flotilla backup get`. */
 import { lstat } from 'node:fs/promises'
-import { pipeline } from 'node:stream/promises'
 import { invalid, refused } from '../../../src/errors.ts'
 import { writeAtomically } from '../../../src/runtime/files.ts'
 import { isPath, parseCid } from '../../../src/text/codec.ts'
@@ -12,7 +11,7 @@ import type { Entry, FileTree, Link, UnreadableEntry } from '../../backup/files/
 import type { StoredBlocks } from '../../backup/repository/stored-blocks.ts'
 import { command } from '../../command.ts'
 import { inHome } from '../../config/environment.ts'
-import { Failed, incompleteExitCode, noteLine, printJson, printLine, sizeOrDash } from '../../output.ts'
+import { deliver, Failed, incompleteExitCode, noteLine, printJson, printLine, sizeOrDash } from '../../output.ts'
 import { isStdout } from '../../state/export-target.ts'
 import { openRepository, type Session, withTarget } from './repository.ts'
 
@@ -118,7 +117,10 @@ async function writeCar(file: string, call: FilesCall): Promise<void> {
       yield chunk
     }
   }
-  if (isStdout(file)) return await pipeline(chunks(), process.stdout, { end: false })
+  if (isStdout(file)) {
+    for await (const chunk of chunks()) await deliver(chunk, 'the CAR is incomplete: check the program that reads it')
+    return
+  }
   await writeAtomically(file, chunks()).catch(error => Promise.reject(isSystemError(error) ? cannotWrite(file, error) : error))
   progress.clear()
   if (call.json) printJson({ type: 'summary', cid: link.cid, bytes })

@@ -6,6 +6,7 @@ import { withoutLogin } from '../../../src/secret.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { Repository, RepositoryOptions } from '../../backup/repository/repository.ts'
 import { Failed, noteLine, ProgressLine } from '../../output.ts'
+import { stopSignals } from '../../stop-signals.ts'
 
 export function withTarget<Options>(parser: Argv<Options>) {
   return parser.positional('target', {
@@ -66,7 +67,7 @@ export async function openRepository(
     onNote('Stopping. Nothing is damaged by this.')
     stop.abort(new Failed())
   }
-  for (const name of ['SIGINT', 'SIGTERM'] as const) {
+  for (const name of stopSignals()) {
     process.once(name, onSignal)
     stack.defer(() => void process.off(name, onSignal))
   }

@@ -9,6 +9,7 @@ import { ruleWarnings } from '../../../src/sites/rule-warnings.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, clientSettings, connect } from '../../connection.ts'
+import { stopSignals } from '../../stop-signals.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
 import { labelOf, messageOption, nameArgument, settingsOf, versionMessageOf, withNameFlags } from './settings.ts'
 import { readSite, readWhole, type Site } from './site-folder.ts'
@@ -17,7 +18,6 @@ import { newDomains, printSummary } from './summary.ts'
 
 /** Paths in the note about what is left out. */
 const namedMax = 5
-const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export const deployCommand = command({
   builder: parser =>
@@ -79,7 +79,7 @@ async function runAndPrint(client: FlotillaClient, options: CommonOptions, run: 
   using running = new DisposableStack()
   const display = running.use(new CopiesDisplay())
   const stop = () => interrupted.abort(refused('interrupted: the name was not changed'))
-  for (const name of stopSignals) {
+  for (const name of stopSignals()) {
     process.once(name, stop)
     running.defer(() => void process.off(name, stop))
   }

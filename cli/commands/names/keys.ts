@@ -7,7 +7,7 @@ import { writeAtomically } from '../../../src/runtime/files.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { codeOf } from '../../files.ts'
-import { noteLine, printJson, printLine, shellWord } from '../../output.ts'
+import { deliver, noteLine, printJson, printLine, shellWord } from '../../output.ts'
 import { isStdout } from '../../state/export-target.ts'
 import { labelOf, nameArgument, settingsOf, wholeNumber, withNameFlags } from './settings.ts'
 import { printSummary } from './summary.ts'
@@ -77,7 +77,7 @@ export const exportCommand = command({
     if (!isStdout(file) && (await lstat(file).catch(() => undefined))) throw exists
     await using client = connect(options)
     const key = (await client.exportName(label)).reveal()
-    if (isStdout(file)) return void process.stdout.write(key)
+    if (isStdout(file)) return await deliver(key, 'the key was not exported: name a file')
     await writeAtomically(file, key, { replace: false }).catch(error => {
       throw codeOf(error) === 'EEXIST' ? exists : refused(`cannot write to ${file}: ${reasonOf(error, reasons)}`)
     })

@@ -16,7 +16,7 @@ import { connect } from '../../connection.ts'
 import { localPeer } from '../../folder/installed-folder.ts'
 import { byName, memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
-import { formatUtc, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { deliver, formatUtc, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
 import { transferText } from '../health/transfers.ts'
 import { balanceCommand } from './balance.ts'
 import { dutyCommands } from './duty.ts'
@@ -116,8 +116,8 @@ const addCommand = command({
     if (addresses.every(isLoopback) && !config.cluster.listenMultiaddress.every(isLoopback) && hasOnlyIpv6())
       noteLine('No other machine can use this invitation: add /ip6/::/tcp/9096 to cluster.listen_multiaddress, and restart the peer.')
     const invitation = formatInvitation({ clusterId, secret, addresses, token: made?.token ?? null })
-    if (options.json) printJson({ invitation, ...(made && invitationJson.write(made)) })
-    else printLine(invitation)
+    const line = options.json ? JSON.stringify({ invitation, ...(made && invitationJson.write(made)) }) : invitation
+    await deliver(`${line}\n`, 'the invitation is lost: make another')
   }
 })
 

@@ -1,10 +1,9 @@
 /** The script leaves out no command. These tests start no process. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Command } from '../../../cli/command.ts'
-import { commandNamesOf, declarationsOf } from '../../../cli/declarations.ts'
 import { allCommands } from '../../../cli/main.ts'
 import { nameCommands, table } from '../../../proxy/kubo/commands/table.ts'
+import { commandsBelow } from '../../support/command-names.ts'
 import { script } from './script.ts'
 import { type Step, wordsOf } from './steps.ts'
 
@@ -32,15 +31,4 @@ function gapsOf(commands: readonly string[], commandOf: (step: Step) => string |
     ...(stepsOf.get(command)?.some(({ fails }) => !fails) ? [] : [`${command} has no step that succeeds`]),
     ...(stepsOf.get(command)?.some(({ fails }) => fails) ? [] : [`${command} has no step that fails`])
   ])
-}
-
-/** The commands that do something by themselves, such as `health` and `pin add`, but not `pin`. */
-async function commandsBelow(parent: Pick<Command, 'builder'>): Promise<readonly string[]> {
-  const found: string[] = []
-  for (const command of (await declarationsOf(parent)).commands) {
-    const [name = ''] = commandNamesOf(command)
-    if (!(await declarationsOf(command)).isGroup) found.push(name)
-    for (const below of await commandsBelow(command)) found.push(`${name} ${below}`)
-  }
-  return found
 }
