@@ -69,6 +69,7 @@ function importFiles(cid: (name: string) => string): Record<string, string | Uin
     'names.ndjson': lines({ cid: one, name: 'renamed' }, { cid: two, name: 'second' }),
     'names.json': JSON.stringify([{ cid: one, name: 'in an array' }], null, 2),
     'options.ndjson': lines({ cid: one, name: 'with options', ...options }, { cid: two, name: 'without options' }),
+    'titled.csv': `Pins of the archive,\r\n,\r\ncid,name\r\n${one},from a table\r\n`,
     'pinata.json': JSON.stringify({ count: 1, rows: [{ ipfs_pin_hash: one, size: 20, metadata: { name: 'from a service' } }] }),
     'broken.ndjson': `${lines({ cid: cid('three') })}{"cid":"nonsense"}\n`
   }

@@ -23,6 +23,7 @@ const masks: readonly (readonly [RegExp, string | ((...parts: string[]) => strin
   [/(?<="cluster(?:_id)?":"|cluster +)[0-9a-f]{32}\b/g, '<cluster>'],
   [/(?<="state_hash":"1:|state hash +1:)[0-9a-f]{32}\b/g, '<hash>'],
   [/\b[0-9a-f]{28}(?=-base\b)/g, '<entry>'],
+  [/x{1000,}/g, '<filler>'],
   // The ids of requests.
   [/\b[0-9a-f]{16}\b/g, '<id>'],
   // Connections are listed in no particular order.

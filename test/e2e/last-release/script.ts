@@ -1,7 +1,7 @@
 /** The script of ordinary use, in the order in which it runs. */
 import { proxyPins, proxyRoutes, proxyUploads, repository, unavailableContent } from './script/ipfs-proxy.ts'
 import { members, monitoring, settings, setup } from './script/operation.ts'
-import { importsOverPins, pins, state, trash, uploads } from './script/pins.ts'
+import { importsOverPins, pins, scripts, state, trash, uploads } from './script/pins.ts'
 import { backups, followers, names, takedowns, tokens } from './script/sharing.ts'
 import type { Chapter } from './steps.ts'
 
@@ -14,6 +14,7 @@ export const script: readonly Chapter[] = [
   trash,
   ...importsOverPins,
   state,
+  ...scripts,
   proxyPins,
   proxyUploads,
   ...proxyRoutes,

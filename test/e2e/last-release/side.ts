@@ -16,8 +16,16 @@ import { freeBase } from '../../support/ports.ts'
 import { settled } from '../../support/settled.ts'
 import { until } from '../../support/until.ts'
 import { prepareInputs, unavailable } from './inputs.ts'
+import type { CommandStep } from './steps.ts'
 
 type Variables = Readonly<Record<string, string>>
+
+interface CommandOptions {
+  readonly peer: number
+  readonly env?: Variables
+  readonly stdin?: string
+  readonly output?: CommandStep['output']
+}
 
 interface Member {
   readonly id: string
@@ -85,8 +93,15 @@ export class Side implements AsyncDisposable {
     return new Map([...own, ...ofKubos])
   }
 
-  command(words: readonly string[], { peer, env, stdin = '' }: { peer: number; env?: Variables; stdin?: string }): Promise<Outcome> {
-    return runInSharedProcess({ program: this.#program, words, env: { ...this.#variablesOf(peer), ...env }, stdin, cwd: this.folder })
+  command(words: readonly string[], { peer, env, stdin = '', output }: CommandOptions): Promise<Outcome> {
+    return runInSharedProcess({
+      program: this.#program,
+      words,
+      env: { ...this.#variablesOf(peer), ...env },
+      stdin,
+      output,
+      cwd: this.folder
+    })
   }
 
   launch(name: string, words: readonly string[], peer: number): DaemonProcess {

@@ -34,6 +34,8 @@ export interface CommandStep extends Common {
   readonly env?: Readonly<Record<string, string>>
   /** Files that the command writes. Their content is compared too. */
   readonly writes?: readonly string[]
+  /** The reader of stdout has ended, or the command gets SIGHUP when it first prints. */
+  readonly output?: 'closed' | 'hung up'
 }
 
 /** How a client reaches the port. */
@@ -41,7 +43,7 @@ export type Route = 'directly' | 'without keep-alive' | 'through nginx' | 'throu
 
 export interface CallStep extends Common {
   readonly kind: 'call'
-  readonly port: 'proxy' | 'rest'
+  readonly port: 'proxy' | 'rest' | 'pinning'
   readonly method: string
   readonly route?: Route
   readonly headers?: Readonly<Record<string, string>>
@@ -85,6 +87,11 @@ export function rest(method: string, line: string, options: Options<CallStep> = 
   return { kind: 'call', port: 'rest', method, line, ...options }
 }
 
+/** A call to the pinning service. */
+export function pinning(method: string, line: string, options: Options<CallStep> = {}): CallStep {
+  return { kind: 'call', port: 'pinning', method, line, ...options }
+}
+
 export function start(line: string, options: Options<StartStep>): StartStep {
   return { kind: 'start', line, ...options }
 }
@@ -123,6 +130,7 @@ export function namesOf(script: readonly Chapter[]): ReadonlyMap<Step, string> {
 function descriptionOf(step: Step): string {
   const place = step.peer ? ` at peer-${step.peer}` : ''
   if (step.kind === 'stop') return `${step.line} ends`
+  if (step.kind === 'command' && step.output) return `flotilla ${step.line}${place} with its output ${step.output}`
   if (step.kind !== 'call') return `flotilla ${step.line}${place}`
   const path = step.port === 'proxy' ? `/api/v0/${step.line}` : step.line
   return [`${step.method} ${path}${place}`, step.files && `with ${step.files.join(', ')}`, step.route].filter(Boolean).join(' ')

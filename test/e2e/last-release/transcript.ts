@@ -105,7 +105,12 @@ async function perform(step: Step, side: Side): Promise<Result> {
   const words = wordsOf(step.line).map(fill)
   switch (step.kind) {
     case 'command': {
-      const { code, out, err } = await side.command(words, { peer, env: fillAll(step.env), stdin: fill(step.stdin ?? '') })
+      const { code, out, err } = await side.command(words, {
+        peer,
+        env: fillAll(step.env),
+        stdin: fill(step.stdin ?? ''),
+        output: step.output
+      })
       return { head: [`exit ${code}`], label: 'out', text: out, hasFailed: code !== 0, messages: err }
     }
     case 'call': {

@@ -1,5 +1,5 @@
 /** Commands that upload, pin, list and remove. */
-import { type Chapter, failing, rest, run, textAndJson } from '../steps.ts'
+import { type Chapter, failing, pinning, rest, run, textAndJson } from '../steps.ts'
 
 export const uploads: Chapter = {
   title: 'uploads',
@@ -151,9 +151,46 @@ const arrange = () => run('pin add $one --name before --rmin 1 --rmax 2 --meta a
 
 export const importsOverPins: readonly Chapter[] = imports.map(words => ({
   title: `import of ${words}`,
-  // A file without expiry times is refused with `--replace-all`.
-  steps: [arrange(), run(`state import ${words}`, { fails: words === 'names.ndjson --replace-all' })]
+  steps: [arrange(), run(`state import ${words}`)]
 }))
+
+const factors = '"replication_factor_min":1,"replication_factor_max":1'
+/** Four of these fill their owner's share of a pin. The status and its delegates depend on how far the holders are. */
+const repeatedRequest = () =>
+  pinning('POST', '/pins', {
+    body: `{"cid":"$one","name":"hourly","meta":{"a":"${'x'.repeat(60_000)}"}}`,
+    masks: [[/(?<="status":")\w+|(?<="delegates":\[)[^\]]*|,"info":\{.*?\}/g, '']]
+  })
+
+/** What a script relies on without looking. Each chapter ends with its difference, which would spread to further steps. */
+export const scripts: readonly Chapter[] = [
+  // The second CID repeats the first, because the release may have begun its call when it ends.
+  { title: 'a closed pipe', steps: [run('pin add $one $one $two', { output: 'closed' })] },
+  { title: 'nohup', steps: [run('pin add $one $two', { output: 'hung up' })] },
+  {
+    title: 'a lost secret',
+    steps: [failing(run('token add unread', { output: 'closed' })), run('token rm unread')]
+  },
+  {
+    title: 'near misses',
+    steps: [
+      arrange(),
+      failing(rest('POST', '/replication', { body: `{${factors},"cids":["$one"]}` })),
+      failing(rest('POST', '/sizes', { body: '{"pins":[{"cid":"$one"}]}' })),
+      failing(rest('POST', '/ipfs/gc/pause?until=2h')),
+      rest('DELETE', '/ipfs/gc/pause'),
+      rest('POST', '/replication', { body: `{${factors},"pins":[{"cid":"$two","name":"of a list"}],"comment":"unknown"}` }),
+      rest('POST', '/pins/recover?scrub=none'),
+      failing(rest('POST', '/pins/recover?scrub=some')),
+      failing(rest('DELETE', '/pins/$one?dry-run=true'))
+    ]
+  },
+  {
+    title: 'tables',
+    steps: [arrange(), run('state import titled.csv'), run('pin rm -', { stdin: 'cid,name,copies\n$one,a report,3\n' })]
+  },
+  { title: 'a repeated request', steps: Array.from({ length: 5 }, repeatedRequest) }
+]
 
 export const state: Chapter = {
   title: 'state',
