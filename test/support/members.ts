@@ -9,7 +9,7 @@ import { listCopies, listExceptions } from '../../cluster/copies/endpoints.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
-import { PeerRemoval } from '../../cluster/peers/removal.ts'
+import { PeerRemoval, type PeerRemovalParts } from '../../cluster/peers/removal.ts'
 import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import { Relocator } from '../../cluster/pins/relocator.ts'
@@ -39,6 +39,7 @@ export interface Member {
   readonly pins: Pins
   readonly transfer: ExportImport
   readonly removal: PeerRemoval
+  readonly lastCopies: PeerRemovalParts['lastCopies']
   readonly repinner: RepairLoop
 }
 
@@ -153,6 +154,23 @@ export class Members implements AsyncDisposable {
       if (this.listsCopies) return { cids: [...kubo], next: null }
       throw new Error('the records cannot be read')
     })
+    const lastCopies: Member['lastCopies'] = (member, options) => {
+      const others = () => members().filter(other => other !== member)
+      return lastCopiesOf(
+        member,
+        {
+          pinset,
+          view,
+          verifier,
+          others,
+          arrivals: { of: () => 'unknown' },
+          mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid),
+          wasAway: () => false,
+          readBarrier: barrier => consensus.readBarrier(barrier)
+        },
+        options
+      )
+    }
     const removal: PeerRemoval = new PeerRemoval({
       giveUpCopiesOf: async () => ({ count: 0, named: [] }),
       emit: () => {},
@@ -169,23 +187,7 @@ export class Members implements AsyncDisposable {
       relocator,
       pinset,
       storeCheck: { passed: async () => {} },
-      lastCopies: (member, options) => {
-        const others = () => members().filter(other => other !== member)
-        return lastCopiesOf(
-          member,
-          {
-            pinset,
-            view,
-            verifier,
-            others,
-            arrivals: { of: () => 'unknown' },
-            mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid),
-            wasAway: () => false,
-            readBarrier: barrier => consensus.readBarrier(barrier)
-          },
-          options
-        )
-      },
+      lastCopies,
       isConnected: member => rpc.isConnected(member),
       onLeavingChange: () => {},
       exclude: (member, options) => peer.invitations.exclude(member, options),
@@ -223,6 +225,6 @@ export class Members implements AsyncDisposable {
       { ...withoutFeatures, time: timeOf(), consensus, pinset, clock, candidates, requireState },
       { min: 1, max: 1 }
     )
-    return { id, peer, kubo, pins, transfer, removal, repinner }
+    return { id, peer, kubo, pins, transfer, removal, lastCopies, repinner }
   }
 }

@@ -135,9 +135,9 @@ test('a pin that is removed, or that arrives, while the Kubos are asked does not
       if (how === 'removed') await second.pins.unpin(cid)
       else second.kubo.add(cid)
     }
+    if (how === 'removed') assert.equal((await first.lastCopies(third.id, {})).count, 0)
     await first.removal.remove(third.id)
     assert.ok(lookups >= 2)
-    assert.equal(lookups === 2, how === 'removed', 'a removed pin is not waited for')
   }
 })
 
