@@ -133,7 +133,17 @@ export const coreCalls: Declarations<CoreApi> = {
     doc: doc('repairs all pins', { id: 'recover_all' }),
     right: 'pin',
     customers: 'filtered',
-    options: { local: param.local },
+    options: {
+      local: param.local,
+      scrub: param.oneOf(
+        'scrub',
+        ['background', 'full', 'none'],
+        doc('how all blocks are checked: in the `background`, at `full` speed, or not at all with `none`', {
+          absent: '`background`',
+          isOurs: true
+        })
+      )
+    },
     yields: pinStatusJson,
     client: { isRecent: false }
   },
@@ -294,7 +304,7 @@ export const coreCalls: Declarations<CoreApi> = {
   },
   invite: {
     route: 'POST /invitations',
-    doc: doc('makes an invitation for one more peer', { errors: { 409: 'a member runs a version without invitations' } }),
+    doc: doc('makes an invitation for one more peer', { errors: { 409: 'the peer is a member, or too many invitations are open' } }),
     right: 'administer',
     customers: 'refused',
     isSigned: true,

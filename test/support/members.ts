@@ -9,7 +9,7 @@ import { listCopies, listExceptions } from '../../cluster/copies/endpoints.ts'
 import { lastCopiesOf } from '../../cluster/copies/last-copies.ts'
 import { CopyVerifier } from '../../cluster/copies/verify.ts'
 import { CopiesView } from '../../cluster/copies/view.ts'
-import { PeerRemoval } from '../../cluster/peers/removal.ts'
+import { PeerRemoval, type PeerRemovalParts } from '../../cluster/peers/removal.ts'
 import { ExportImport } from '../../cluster/pins/export-import.ts'
 import { Pins } from '../../cluster/pins/pins.ts'
 import { Relocator } from '../../cluster/pins/relocator.ts'
@@ -39,6 +39,7 @@ export interface Member {
   readonly pins: Pins
   readonly transfer: ExportImport
   readonly removal: PeerRemoval
+  readonly lastCopies: PeerRemovalParts['lastCopies']
   readonly repinner: RepairLoop
 }
 
@@ -52,6 +53,8 @@ export class Members implements AsyncDisposable {
   listsCopies = true
   /** Called just before a member is removed. */
   beforeRemoval: (() => Promise<unknown>) | undefined
+  /** Called when a Kubo has looked up a pin that its member's records lack, before it answers. */
+  afterLookup: (() => Promise<void>) | undefined
   readonly #tasks = new Tasks(logFailures(log))
 
   private constructor(peers: TestPeers) {
@@ -99,7 +102,13 @@ export class Members implements AsyncDisposable {
       rpc,
       tracker: { hasPin, verify: hasPin, isUnchecked: (): boolean => false },
       pinset,
-      kubo: { hasPin },
+      kubo: {
+        hasPin: async pin => {
+          const has = await hasPin(pin)
+          await this.afterLookup?.()
+          return has
+        }
+      },
       kuboId: () => id,
       isRecorded: async cid => kubo.has(cid)
     })
@@ -131,7 +140,7 @@ export class Members implements AsyncDisposable {
       },
       { replicationMin: 1, replicationMax: 1 }
     )
-    const relocator = new Relocator({ pins, pinset, verifier, candidates, canBatch: () => true, rowsMax: 124, requireState })
+    const relocator = new Relocator({ pins, pinset, verifier, candidates, rowsMax: 124, requireState })
     const view = new CopiesView({ rpc, clock })
     listExceptions.serve(rpc, async () => {
       const { applied } = consensus.status()
@@ -145,6 +154,23 @@ export class Members implements AsyncDisposable {
       if (this.listsCopies) return { cids: [...kubo], next: null }
       throw new Error('the records cannot be read')
     })
+    const lastCopies: Member['lastCopies'] = (member, options) => {
+      const others = () => members().filter(other => other !== member)
+      return lastCopiesOf(
+        member,
+        {
+          pinset,
+          view,
+          verifier,
+          others,
+          arrivals: { of: () => 'unknown' },
+          mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid),
+          wasAway: () => false,
+          readBarrier: barrier => consensus.readBarrier(barrier)
+        },
+        options
+      )
+    }
     const removal: PeerRemoval = new PeerRemoval({
       giveUpCopiesOf: async () => ({ count: 0, named: [] }),
       emit: () => {},
@@ -161,21 +187,7 @@ export class Members implements AsyncDisposable {
       relocator,
       pinset,
       storeCheck: { passed: async () => {} },
-      lastCopies: (member, options) => {
-        const others = () => members().filter(other => other !== member)
-        return lastCopiesOf(
-          member,
-          {
-            pinset,
-            view,
-            verifier,
-            others,
-            arrivals: { of: () => 'unknown' },
-            mayHave: (peer, pin) => holds(peer, pin) && !this.without.has(pin.cid)
-          },
-          options
-        )
-      },
+      lastCopies,
       isConnected: member => rpc.isConnected(member),
       onLeavingChange: () => {},
       exclude: (member, options) => peer.invitations.exclude(member, options),
@@ -210,9 +222,9 @@ export class Members implements AsyncDisposable {
     )
     if (hasRepinner) this.#tasks.spawn(clock, repinner.worker)
     const transfer = new ExportImport(
-      { ...withoutFeatures, time: timeOf(), canBatch: () => false, consensus, pinset, clock, candidates, requireState },
+      { ...withoutFeatures, time: timeOf(), consensus, pinset, clock, candidates, requireState },
       { min: 1, max: 1 }
     )
-    return { id, peer, kubo, pins, transfer, removal, repinner }
+    return { id, peer, kubo, pins, transfer, removal, lastCopies, repinner }
   }
 }

@@ -75,7 +75,6 @@ export class BalanceCalls {
   async #draft({ includesOlder, signal }: BalanceOptions & Abortable): Promise<Draft> {
     const { record, planner, requireState } = this.#parts
     requireState()
-    record.requireFeature()
     record.requireNone()
     return await planner.draft(await planner.survey({ includesOlder, signal }), { signal })
   }
