@@ -400,7 +400,7 @@ export const rows = {
       'auto_balance',
       orWord(flag, 'if-new'),
       false,
-      'Move copies from a member that pins fill far more than another, as "flotilla peers balance" does. With if-new, only in a cluster that was created with this value. The value of the leader counts.',
+      'Move copies from a member that pins fill far more than another, as "flotilla peers balance" does. With if-new, only in a cluster that was created with this value. The leader and the member that gives copies both need it.',
       rare
     ),
     scrubIntervalMs: row(
