@@ -27,7 +27,7 @@ export interface GcSituation {
   readonly copies: number
   /** The copies that its Kubo has unpinned since the last attempt began. */
   readonly unpins: number
-  /** A balance has moved copies away to free their space, so the member collects although it may have room. */
+  /** A balance needs the space of its garbage, so the member collects although it may have room. */
   readonly isWanted?: boolean
 }
 

@@ -16,11 +16,11 @@ export interface AutoBalanceFacts {
 }
 
 export function autoBalanceNotes(facts: AutoBalanceFacts): readonly string[] {
-  const { members, groups, nameOf } = facts
+  const { members, nameOf } = facts
   const shareOf = (member: Candidate): number => reportedShareOf(member) ?? 0
   const [fullest] = members.toSorted((one, other) => shareOf(other) - shareOf(one))
   if (fullest === undefined || shareOf(fullest) < crowdedShare) return []
-  const [emptiest, advice] = [muchEmptierThan(fullest, members, groups), adviceFor(fullest.id, facts)]
+  const [emptiest, advice] = [muchEmptierThan(fullest, facts), adviceFor(fullest.id, facts)]
   if (emptiest === undefined || advice === undefined) return []
   const percentOf = (member: Candidate): string => `${Math.round(100 * shareOf(member))} %`
   const text = `it uses ${percentOf(fullest)} of its space, with garbage, and ${nameOf(emptiest.id)} only ${percentOf(emptiest)}. ${advice}`

@@ -9,6 +9,8 @@ import type { Disk } from './balance-table.ts'
 /** A balance ends within 5 points, so these gaps do not come back by themselves. From `crowded` on, the smaller one counts. */
 const gaps = { roomy: 0.2, crowded: 0.1 } as const
 export const crowdedShare = 0.6
+/** A collection reads all pins, so a member runs none for another's sake unless it is likely to free this share. */
+const garbageShareMin = 0.1
 
 export function isFarAbove(share: number, emptiestShare: number): boolean {
   return share - emptiestShare > (share >= crowdedShare ? gaps.crowded : gaps.roomy)
@@ -25,9 +27,21 @@ export function reportedShareOf(member: Candidate): number | undefined {
   return isInService(member) && freeBytes !== null && usedBytes !== undefined && totalBytes ? usedBytes / totalBytes : undefined
 }
 
-/** The emptiest member, if `member` reports far more than that, and has pins that are not on every peer. This reads no pin. */
-export function muchEmptierThan(member: Candidate, members: readonly Candidate[], groups: Pick<PinGroups, 'count'>): Candidate | undefined {
-  const shareOf = (one: Candidate): number => reportedShareOf(one) ?? Number.POSITIVE_INFINITY
+/** Whether a member's garbage keeps it from taking enough copies from a crowded one. All are shares of the space. */
+export function hidesRoom({ used, garbage }: { readonly used: number; readonly garbage: number }, fullestPinned: number): boolean {
+  return garbage >= garbageShareMin && fullestPinned >= crowdedShare && isFarAbove(fullestPinned, used - garbage)
+}
+
+/**
+ * The emptiest member, if `member` reports far more than that, and has pins that are not on every peer. This reads no pin.
+ * @param garbageShareOf what is likely to be garbage at another member
+ */
+export function muchEmptierThan(
+  member: Candidate,
+  { members, groups }: { readonly members: readonly Candidate[]; readonly groups: Pick<PinGroups, 'count'> },
+  garbageShareOf: (peer: PeerId) => number = () => 0
+): Candidate | undefined {
+  const shareOf = (one: Candidate): number => (reportedShareOf(one) ?? Number.POSITIVE_INFINITY) - garbageShareOf(one.id)
   const [emptiest] = members.filter(one => kuboKeyOf(one) !== kuboKeyOf(member)).sort((one, other) => shareOf(one) - shareOf(other))
   if (emptiest === undefined || !isFarAbove(reportedShareOf(member) ?? 0, shareOf(emptiest))) return undefined
   return groups.count(({ allocations }) => allocations.includes(member.id) && allocations.length < members.length) > 0

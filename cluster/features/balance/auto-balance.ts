@@ -9,7 +9,7 @@ import { holds } from '../../placement/allocator.ts'
 import { reportSection } from '../../reports/report-section.ts'
 import type { Core } from '../../wiring/core.ts'
 import { autoBalanceNotes } from './auto-balance-notes.ts'
-import { muchEmptierThan } from './auto-balance-rules.ts'
+import { hidesRoom, muchEmptierThan, reportedShareOf } from './auto-balance-rules.ts'
 import { AutoBalanceSwitch } from './auto-balance-switch.ts'
 import { AutoBalancer, type MemberFacts } from './auto-balancer.ts'
 import type { BalancePlanner } from './balance-planner.ts'
@@ -27,12 +27,14 @@ interface AutoBalanceParts {
 
 export interface AutoBalance extends Required<Pick<FeatureHealth, 'sections' | 'notes'>> {
   readonly balancer: AutoBalancer
-  readonly moved: MovedCopies
+  /** See `BalanceFeature.wantsCollection`. */
+  readonly wantsCollection: () => boolean
   readonly workers: readonly Worker[]
   subscribe(): Disposable
 }
 
 const pinnedSection = reportSection('pinnedBytes', z.number())
+const garbageSection = reportSection('likelyGarbageShare', z.number())
 const inVainSection = reportSection('wasBalanceInVain', z.boolean())
 
 export function buildAutoBalance(core: Core, { record, planner, policy, createdAt, nameOf }: AutoBalanceParts): AutoBalance {
@@ -46,10 +48,11 @@ export function buildAutoBalance(core: Core, { record, planner, policy, createdA
   const wantedCopies = (): number => groups.count(pin => holds(self, pin))
   const surplusCopies = (): number => tracker.counts().pinned - tracker.counts().unpinning - wantedCopies()
   const moved = new MovedCopies({ self, record, informer, surplusCopies, isOn, tasks, clock })
+  const garbageShareOf = (peer: PeerId): number => garbageSection.of(core.monitor.of(peer)?.report) ?? 0
   const mayGive = (): boolean => {
     if (!isOn() || moved.wasInVain || record.row?.endedAt === null || record.wasStopped) return false
     const members = candidates()
-    return members.some(member => member.id === self && muchEmptierThan(member, members, groups) !== undefined)
+    return members.some(member => member.id === self && muchEmptierThan(member, { members, groups }, garbageShareOf) !== undefined)
   }
   const onChange = (): void => core.health.reporter.schedule()
   const pinned = new PinnedSpace({ ...core.ipfs, self, pinset, wantedCopies, mayGive, onChange, clock })
@@ -58,11 +61,22 @@ export function buildAutoBalance(core: Core, { record, planner, policy, createdA
   const { repinner } = core.repair
   const shared = { record, planner, pinset, rows, repinner, candidates, nameOf, nowMs, emit, clock, log }
   const balancer = new AutoBalancer({ ...shared, stateOf, isOn: () => toggle.isOn, isLeader })
+  const standsInTheWay = (): boolean => {
+    const members = candidates()
+    const others = members.filter(({ id }) => id !== self)
+    const [used] = members.flatMap(member => (member.id === self ? (reportedShareOf(member) ?? []) : []))
+    const fullest = Math.max(0, ...others.map(({ id, totalBytes }) => (totalBytes ? (stateOf(id)?.pinnedBytes ?? 0) / totalBytes : 0)))
+    return used !== undefined && hidesRoom({ used, garbage: pinned.likelyGarbageShare }, fullest)
+  }
   return {
     balancer,
-    moved,
+    wantsCollection: () => moved.wantsCollection || (isOn() && standsInTheWay()),
     workers: [toggle.worker, pinned.worker, balancer.worker],
-    sections: [pinnedSection.from(() => pinned.reportSection), inVainSection.from(() => moved.wasInVain || undefined)],
+    sections: [
+      pinnedSection.from(() => pinned.reportSection),
+      garbageSection.from(() => (isOn() && pinned.likelyGarbageShare) || undefined),
+      inVainSection.from(() => moved.wasInVain || undefined)
+    ],
     notes({ reportOf }) {
       if (!groups.isReady || record.row?.endedAt === null) return []
       const wasInVain = (peer: PeerId): boolean => inVainSection.of(reportOf(peer)) === true

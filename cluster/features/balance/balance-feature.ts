@@ -20,7 +20,7 @@ import { Marks } from './marks.ts'
 export interface BalanceFeature extends Feature<BalanceApi> {
   readonly hook: BalanceHook
   readonly marks: Pick<Marks, 'since' | 'adopt'>
-  /** Whether this member should collect the garbage that a balance has left, although it may have room. */
+  /** Whether this member should collect although it may have room: after it has given copies, or so that it can take some. */
   readonly wantsCollection: () => boolean
 }
 
@@ -61,7 +61,7 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
   const spreadsOlderPins = (): boolean => policy().spreadsOlderPins ?? settings.policy.keys.spreadsOlderPins.own
   return {
     marks,
-    wantsCollection: () => automatic.moved.wantsCollection,
+    wantsCollection: automatic.wantsCollection,
     api: {
       planBalance: options => calls.plan(options),
       startBalance: options => calls.start(options),

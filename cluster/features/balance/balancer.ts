@@ -199,7 +199,8 @@ export class Balancer {
   /** Ends a balance that has nothing left to move. Pins were counted with their whole size, so less may have arrived. */
   async #conclude(row: AgreedBalance, members: readonly MeasuredMember[], step: Step): Promise<number> {
     const { signal } = step
-    await this.#awaitRemovals(step)
+    // After an automatic balance each giver waits for that by itself, and the next balance may be due.
+    if (!this.#parts.record.isAutomatic) await this.#awaitRemovals(step)
     const disks = row.disks.map(disk => {
       const repoBytes = members.find(({ id }) => id === disk.peer)?.repoBytes ?? Number.POSITIVE_INFINITY
       return { ...disk, movedBytes: Math.min(disk.movedBytes, Math.max(0, repoBytes - disk.usedBytes)) }

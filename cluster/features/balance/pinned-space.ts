@@ -64,6 +64,8 @@ export class PinnedSpace {
   readonly worker: Worker = { name: 'pinned space', intervalMs: checkMs, work: signal => this.#sampleIfDue(signal) }
   readonly #parts: PinnedSpaceParts
   #sampled: Finding | undefined
+  /** The value of `Kubo.unpins` at the end of the last collection. */
+  #collectedUnpins = 0
   /** `repoBytes` includes held content and kept blocks. */
   #collected: (Finding & { readonly repoBytes: number }) | undefined
 
@@ -80,7 +82,20 @@ export class PinnedSpace {
     return bytes > 0 ? Math.round(share * (informer.reportSection.repoBytes ?? 0)) : undefined
   }
 
+  /**
+   * The share of the space that the copies took which were unpinned since the last collection, if they were of average size. That is only a
+   * guess, so it may cause a collection, but no move.
+   */
+  get likelyGarbageShare(): number {
+    const { informer, tracker, kubo } = this.#parts
+    const { repoBytes = 0, totalBytes = 1 } = informer.reportSection
+    const { pinned, held } = tracker.counts()
+    const unpins = kubo.unpins - this.#collectedUnpins
+    return (repoBytes / totalBytes) * (unpins / Math.max(1, unpins + pinned + (held?.copies ?? 0)))
+  }
+
   onCollected({ keptBlocks, hasLeftGarbage }: EndedCollection): void {
+    this.#collectedUnpins = this.#parts.kubo.unpins
     if (hasLeftGarbage) return
     const { tracker, onChange } = this.#parts
     const { pinned, held = { bytes: 0, unsized: 0 } } = tracker.counts()

@@ -1,7 +1,7 @@
 /** What the simulation's profile `balances` does not reach: the setting, the advice, shared blocks and large samples. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { withPinnedBytes, withProvenGivers } from '../../../../cluster/features/balance/auto-balance-rules.ts'
+import { hidesRoom, withPinnedBytes, withProvenGivers } from '../../../../cluster/features/balance/auto-balance-rules.ts'
 import { AutoBalanceSwitch } from '../../../../cluster/features/balance/auto-balance-switch.ts'
 import type { AgreedBalance, Disk } from '../../../../cluster/features/balance/balance-table.ts'
 import { MovedCopies } from '../../../../cluster/features/balance/moved-copies.ts'
@@ -70,6 +70,13 @@ test('only a member that has shown its pins gives, and a lower bound makes no ta
   assert.deepEqual(chosen({ a: 70 }), ['a 70', 'c 10', 'd 20'])
   assert.deepEqual(chosen({ a: 70, b: 5 }), ['a 70', 'c 10', 'd 20'])
   assert.deepEqual(chosen({ a: 70, b: 75 }), ['a 70', 'b 75', 'c 10', 'd 20'])
+})
+
+test('a member collects for the sake of a crowded one only if much garbage hides its room', () => {
+  assert.equal(hidesRoom({ used: 0.7, garbage: 0.3 }, 0.75), true)
+  assert.equal(hidesRoom({ used: 0.7, garbage: 0.3 }, 0.55), false)
+  assert.equal(hidesRoom({ used: 0.45, garbage: 0.05 }, 0.75), false)
+  assert.equal(hidesRoom({ used: 0.74, garbage: 0.1 }, 0.7), false)
 })
 
 test('a sample of many pins hardly ever states more than they take, and a complete one states just that', () => {
