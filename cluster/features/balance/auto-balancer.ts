@@ -54,7 +54,6 @@ export interface Hindrance {
 /** The last attempt, whether it has started a balance or not. */
 interface Attempt {
   readonly endMs: number
-  readonly tookMs: number
   readonly backoffMs: number
   readonly members: string
   /** The largest share that pins took of a member. */
@@ -64,8 +63,8 @@ interface Attempt {
 const checkMs = 2_000
 /** The wait after an attempt that has gained nothing. It doubles, and ends early if members come or go, or one grows by this share. */
 const backoff = { minMs: 10_000, maxMs: 86_400_000, growthShare: 0.05 } as const
-/** An attempt reads all pins, so the leader rests at least this many times as long. */
-const restFactor = 10
+/** An attempt reads all pins, which takes some seconds for a million. The leader rests about ten times as long. */
+const restMsPerPin = 0.05
 /** If only this share of the pins is left, the sizes with which a balance began are mostly garbage. */
 const pinsLeftMin = 0.8
 
@@ -106,7 +105,7 @@ export class AutoBalancer {
   }
 
   async #startIfDue(signal: AbortSignal): Promise<undefined> {
-    const { record, repinner, candidates, stateOf, isOn, isLeader, clock, log } = this.#parts
+    const { record, pinset, repinner, candidates, stateOf, isOn, isLeader, clock, log } = this.#parts
     if (!isOn() || !isLeader() || record.row?.endedAt === null || record.wasStopped) return
     const members = candidates()
     const pinnedBytes = new Map(members.map(({ id }) => [id, stateOf(id)?.pinnedBytes ?? 0] as const).filter(([, bytes]) => bytes > 0))
@@ -115,8 +114,8 @@ export class AutoBalancer {
     if (!isFarAbove(share, Math.min(...members.flatMap(member => reportedShareOf(member) ?? [])))) return
     const situation = { share, members: members.map(({ id, isCordoned }) => `${id} ${isCordoned}`).join() }
     const backoffMs = this.#backoffMsIn(situation)
-    const [last, beganMs] = [this.#last, clock.monotonicMs()]
-    if (last !== undefined && beganMs < last.endMs + Math.max(backoffMs, restFactor * last.tookMs)) return
+    const restMs = Math.max(backoffMs, restMsPerPin * pinset.count)
+    if (this.#last !== undefined && clock.monotonicMs() < this.#last.endMs + restMs) return
     try {
       await this.#attempt(pinnedBytes, signal)
     } catch (error) {
@@ -125,7 +124,7 @@ export class AutoBalancer {
       log.info({ reason: messageOf(error) }, 'no automatic balance has started')
     }
     const endMs = clock.monotonicMs()
-    this.#last = { ...situation, endMs, tookMs: endMs - beganMs, backoffMs: Math.max(backoff.minMs, nextBackoff(backoffMs, backoff.maxMs)) }
+    this.#last = { ...situation, endMs, backoffMs: Math.max(backoff.minMs, nextBackoff(backoffMs, backoff.maxMs)) }
   }
 
   #backoffMsIn({ members, share }: Pick<Attempt, 'members' | 'share'>): number {
