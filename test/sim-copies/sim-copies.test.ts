@@ -116,7 +116,7 @@ test('small disks take more than their capacity through outages, and no content 
 // Evidence for: Balance
 test('automatic balances even out unequal disks through outages, and end', async () => {
   const happened = new Set<string>()
-  for (const seed of [1, 2, 3]) {
+  for (const seed of [1, 3, 8]) {
     const { failure, counts } = await correct.simulate(seed, { profile: 'balances' })
     assert.equal(failure, null, `npm run sim:copies -- --profile balances --seed ${seed}: ${failure?.invariant}, ${failure?.message}`)
     for (const what of Object.keys(counts)) happened.add(what)

@@ -11,7 +11,15 @@ import type { Candidate } from '../../placement/allocator.ts'
 import type { RepairLoop } from '../../repair/repair-loop.ts'
 import { afterCollection, unavailabilityOf } from '../../reports/availability.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import { areFarApart, crowdedShare, isFarAbove, reportedShareOf, withPinnedBytes, withProvenGivers } from './auto-balance-rules.ts'
+import {
+  areFarApart,
+  crowdedShare,
+  isFarAbove,
+  ofFullest,
+  reportedShareOf,
+  withPinnedBytes,
+  withProvenGivers
+} from './auto-balance-rules.ts'
 import { autoBalanceOf, autoBalanceRow, autoBalanceTable } from './auto-balance-table.ts'
 import { hasGain } from './balance-forecast.ts'
 import type { BalancePlanner, Draft } from './balance-planner.ts'
@@ -137,10 +145,11 @@ export class AutoBalancer {
     return last === undefined || last.members !== members || share > last.share + backoff.growthShare ? 0 : last.backoffMs
   }
 
-  async #attempt(pinnedBytes: ReadonlyMap<PeerId, number>, signal: AbortSignal): Promise<void> {
+  async #attempt(reported: ReadonlyMap<PeerId, number>, signal: AbortSignal): Promise<void> {
     const { record, planner, pinset, rows, nowMs, emit } = this.#parts
     const before = record.row
     const survey = await planner.survey({ signal })
+    const pinnedBytes = ofFullest(survey.disks, reported)
     const disks = withPinnedBytes(survey.disks, pinnedBytes)
     const restrict = (some: readonly Disk[]): readonly Disk[] => withProvenGivers(some, new Set(pinnedBytes.keys()))
     const draft = await planner.draft({ ...survey, disks }, { restrict, signal })

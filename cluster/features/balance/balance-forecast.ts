@@ -50,7 +50,8 @@ export function withoutStuckDisks(disks: readonly Disk[], { pins, weight }: Size
     return { bytes: bytes * weight, moves: moves.filter(move => leveller.allows(pin, move)) }
   })
   let kept = disks
-  for (let stuck = mostStuck(kept, possible); stuck !== undefined; stuck = mostStuck(kept, possible)) kept = kept.toSpliced(kept.indexOf(stuck), 1)
+  for (let stuck = mostStuck(kept, possible); stuck !== undefined; stuck = mostStuck(kept, possible))
+    kept = kept.toSpliced(kept.indexOf(stuck), 1)
   return kept
 }
 
