@@ -321,12 +321,22 @@ export class Balancer {
           () => false
         ))
       if (!mayBegin || isHeldBack()) return row.state === 'stopping' ? 'dropped' : 'open'
+      if (!(await this.#haveOthersTheirCopies(move, { signal }))) return 'dropped'
       const added = (pin: Pin) =>
         !cancelled.aborted && this.#leveller(row).allows(pin, move) ? [...pin.allocations, move.to].sort() : undefined
       await pins.setHolders(move.cid, added, { signal })
     }
     const pin = await pinset.get(move.cid)
     return pin && hasBoth(pin, move) ? pin : isMoved(pin, move) ? 'moved' : isHeldBack() ? 'open' : 'dropped'
+  }
+
+  /** A pin that another holder is still fetching would have too few copies among its holders once the old one is taken off. */
+  async #haveOthersTheirCopies({ cid, from }: Move, options: Abortable): Promise<boolean> {
+    const { pinset, view } = this.#parts
+    const pin = await pinset.get(cid)
+    if (pin === undefined) return false
+    const copies = await Promise.all(pin.allocations.filter(id => id !== from).map(id => view.copy(id, pin, options)))
+    return copies.every(({ status }) => status === 'pinned')
   }
 
   #hasSlotFor(move: Move, { moves }: AgreedBalance, { running }: Step): boolean {
