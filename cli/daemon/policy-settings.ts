@@ -17,14 +17,14 @@ export function policySettings(config: Config, variables: Variables): PolicySett
       isRepinningDisabled: key(rows.cluster.disableRepinning, cluster.disableRepinning),
       allocateBy: key(rows.allocator.balanced.allocateBy, allocator.balanced.allocateBy),
       spreadsOlderPins: key(rows.flotilla.spreadOlderPins, flotilla.spreadOlderPins),
-      autoBalance: key(rows.flotilla.autoBalance, flotilla.autoBalance),
       isTokenRequired: key(rows.flotilla.requireToken, flotilla.requireToken),
       admission: key(rows.flotilla.admission, flotilla.admission),
       demotesSilentVoters: key(rows.flotilla.demoteSilentVoters, flotilla.demoteSilentVoters),
       pinWait: key(rows.flotilla.pinWait, flotilla.pinWait),
       repinDelayMs: key(rows.flotilla.repinDelayMs, flotilla.repinDelayMs),
       unpinDelayMs: key(rows.flotilla.unpinDelayMs, flotilla.unpinDelayMs),
-      scrubIntervalMs: key(rows.flotilla.scrubIntervalMs, flotilla.scrubIntervalMs)
+      scrubIntervalMs: key(rows.flotilla.scrubIntervalMs, flotilla.scrubIntervalMs),
+      autoBalance: key(rows.flotilla.autoBalance, flotilla.autoBalance)
     },
     comparedKeys: [
       key(rows.flotilla.massRemovalThreshold, flotilla.massRemovalThreshold),

@@ -9,9 +9,10 @@
  * Pins change during the check, and the Kubos follow at once. So a pin counts only if it is still the same after they have answered.
  */
 
+import { ClusterError } from '../../src/errors.ts'
 import { requestedFactors } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { holds } from '../placement/allocator.ts'
@@ -68,12 +69,15 @@ const movedMax = 100_000
 /** A pin that has changed during this many checks counts as it was at the last one. */
 const checksMax = 3
 
+const catchUpMs = 3_000
+
 export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options: LastCopiesOptions): Promise<LastCopies> {
-  const { pinset, readBarrier } = parts
+  const { pinset } = parts
   const { isHeld, only, signal } = options
   const named: Cid[] = []
   let count = 0
   let isKnown = true
+  let hasMajority = true
   const pins = isHeld ? heldPins(pinset) : only ? pinsOf(pinset, only) : exposedPins(peer, parts, options)
   for await (const batch of batches(pins, findMax)) {
     for (let open: readonly Pin[] = batch, checks = 1; open.length > 0; checks++) {
@@ -82,7 +86,7 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
       isKnown &&= found.isKnown
       if (found.last.length === 0) break
       // Another member may have applied a removal, and dropped its copy, before this peer has heard of it.
-      await readBarrier({ signal })
+      if (hasMajority) hasMajority = await catchUp(parts, { signal })
       const latest = await Promise.all(found.last.map(pin => (isHeld ? ifStillWanted(pinset, pin) : pinset.get(pin.cid))))
       const isChanged = (pin: Pin, at: number): boolean => checks < checksMax && pin.version !== found.last[at]?.version
       const last = latest.flatMap((pin, at) => (pin && !isChanged(pin, at) ? [pin.cid] : []))
@@ -92,6 +96,19 @@ export async function lastCopiesOf(peer: PeerId, parts: LastCopiesParts, options
     }
   }
   return { count, named, isKnown }
+}
+
+/** Catching up can only lower the count, so without a majority the pins count as this peer knows them. @returns whether it has caught up */
+async function catchUp({ readBarrier }: LastCopiesParts, { signal }: Abortable): Promise<boolean> {
+  using limit = new AbortScope([signal], { ms: catchUpMs })
+  try {
+    await readBarrier(limit)
+    return true
+  } catch (error) {
+    signal?.throwIfAborted()
+    if (error instanceof ClusterError || limit.signal.aborted) return false
+    throw error
+  }
 }
 
 /** Those of `given` that depend on `peer`, by what the Kubos say now. */

@@ -5,6 +5,7 @@
  * here is Kubo's part of what it has and what is still free. So on a disk of its own the shares are those of `df` and `df -i`, and other
  * programs' files only make the disk smaller.
  */
+import type { InodeSupply } from '../tracker/space-guard.ts'
 
 /** What the peer sees of a disk that is mounted on its own machine. */
 export interface SeenDisk {
@@ -35,9 +36,6 @@ export interface Scarcity {
   readonly totalBytes: number
   readonly isEstimate: boolean
 }
-
-/** `exhausted`: the rest is a reserve for Kubo's database and for a garbage collection. */
-export type InodeSupply = 'ample' | 'unknown' | 'few' | 'exhausted'
 
 export const ext4 = 0xef53
 /** A file wastes less than this at its end. */

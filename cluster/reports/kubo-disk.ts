@@ -7,7 +7,8 @@ import type { Clock } from '../../src/runtime/clock.ts'
 import { AbortScope, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Kubo, ReportedDisk } from '../kubo/kubo.ts'
 import { isOutOfSpace } from '../kubo/kubo-faults.ts'
-import { type DiskFacts, type InodeSupply, inodeSupplyOf, type Scarcity, type SeenDisk, scarcityOf } from './disk-usage.ts'
+import type { InodeSupply } from '../tracker/space-guard.ts'
+import { type DiskFacts, inodeSupplyOf, type Scarcity, type SeenDisk, scarcityOf } from './disk-usage.ts'
 
 type Stats = Pick<StatsFs, 'type' | 'bsize' | 'blocks' | 'bfree' | 'bavail' | 'files' | 'ffree'>
 

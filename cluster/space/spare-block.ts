@@ -50,7 +50,7 @@ export class SpareBlock {
   constructor(parts: SpareBlockParts) {
     this.#parts = parts
     this.#cid = spareBlockOf(parts.self).cid
-    this.#tinyBlocks = Array.from({ length: spareInodes }, (_, number) => blockOf(`spare inode ${number} of ${parts.self}`, 32))
+    this.#tinyBlocks = tinySpareBlocksOf(parts.self)
   }
 
   is(cid: Cid | null): boolean {
@@ -136,6 +136,10 @@ export class SpareBlock {
 /** No file system can compress these bytes. They differ between peers, so that announcing them does not mark a Kubo as part of a cluster. */
 export function spareBlockOf(self: PeerId): Block {
   return blockOf(`spare block of ${self}`, spareBytes)
+}
+
+export function tinySpareBlocksOf(self: PeerId): readonly Block[] {
+  return Array.from({ length: spareInodes }, (_, number) => blockOf(`spare inode ${number} of ${self}`, 32))
 }
 
 function blockOf(seed: string, outputLength: number): Block {

@@ -11,7 +11,6 @@ import type { Cid } from '../../src/types.ts'
 import { CopyError } from '../kubo/copy-errors.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { KuboPin } from '../kubo/kubo-pin.ts'
-import type { InodeSupply } from '../reports/disk-usage.ts'
 import type { Attempt } from './executor.ts'
 import { Preempted } from './fetch-monitor.ts'
 import { isRunning, missingBytesOf, stalledFetchMs } from './operation.ts'
@@ -26,6 +25,9 @@ export interface SpaceGuardParts {
   readonly partial: Pick<PartialCopies, 'isWorthWaiting'>
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
+
+/** `exhausted`: the rest is a reserve for Kubo's database and for a garbage collection. */
+export type InodeSupply = 'ample' | 'unknown' | 'few' | 'exhausted'
 
 /** The space that a Kubo has left for pins. */
 export interface KuboSpace {

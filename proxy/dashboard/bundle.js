@@ -43,8 +43,13 @@ export async function bundlePage() {
   // Otherwise esbuild's child process would keep running.
   await stop()
   const files = new Map(outputFiles.map(({ path, contents }) => [basename(path), contents]))
-  for (const name of staticFiles) files.set(name, new Uint8Array(await readFile(join(folder, name))))
+  for (const name of staticFiles) files.set(name, minifiedMarkup(await readFile(join(folder, name), 'utf8')))
   return { files, sources: [...Object.keys(metafile.inputs), ...staticFiles].map(path => resolve(folder, path)) }
+}
+
+/** Drops the indentation, and the comments that fill a line. @param {string} markup */
+function minifiedMarkup(markup) {
+  return new TextEncoder().encode(markup.replace(/^ *(<!--.*-->\n)?/gm, ''))
 }
 
 if (process.argv[1] === self) {

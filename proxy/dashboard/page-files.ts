@@ -76,7 +76,8 @@ async function modifiedAtMs(path: string): Promise<number> {
 async function filesOf(contents: ReadonlyMap<string, Uint8Array>): Promise<ReadonlyMap<string, PageFile>> {
   const files = [...contents].map(async ([name, bytes]) => {
     const tag = `"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"`
-    return [name, { bytes, zipped: await compressed(bytes, { level: 9 }), tag }] as const
+    // Less memory makes zlib begin new Huffman codes more often, which suits code mixed with prose.
+    return [name, { bytes, zipped: await compressed(bytes, { level: 9, memLevel: 7 }), tag }] as const
   })
   return new Map(await Promise.all(files))
 }

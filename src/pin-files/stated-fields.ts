@@ -13,7 +13,7 @@ const jsonNames: Readonly<Record<PinField, readonly string[]>> = {
   timestamp: ['timestamp']
 }
 
-export const importedFields = Object.keys(jsonNames) as readonly PinField[] // the table has exactly these keys
+export const importedFields = /* @__PURE__ */ Object.keys(jsonNames) as readonly PinField[] // the table has exactly these keys
 
 /** Here exports write `null` for "none". In other fields it is what `jq` writes for a value that its input lacks. */
 const nullableNames: ReadonlySet<string> = new Set(['expire_at', 'metadata', 'origins', 'pin_update'])

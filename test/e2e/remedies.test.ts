@@ -86,7 +86,7 @@ test('kubo-nearly-full ends with the advice to keep fewer copies, if pins are on
   await untilEnded(client, 'kubo-nearly-full')
 })
 
-test('kubo-nearly-full ends with the advice of the balance, if the largest member already has every pin', { timeout }, async () => {
+test('kubo-nearly-full ends with one balance and no cordon, if the largest member already has every pin', { timeout }, async () => {
   await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_DISK_METRICTTL: '1s' } })
   const { client } = world.peer(0)
   await flotilla(world, ['peers', 'cordon', 'peer-1'])
@@ -98,12 +98,7 @@ test('kubo-nearly-full ends with the advice of the balance, if the largest membe
   const problem = await untilProblem(client, 'kubo-nearly-full')
   await settled(world.daemons)
 
-  const balance = () => flotilla(world, [...advised(problem, 'flotilla peers balance'), '--yes'])
-  const plan = await balance()
-  assert.match(plan, /no pin may move or fits/)
-  await flotilla(world, advised(plan, 'flotilla peers cordon'))
-  assert.doesNotMatch(await balance(), /To even out the others/)
-  await flotilla(world, advised(plan, 'flotilla peers uncordon'))
+  assert.match(await flotilla(world, [...advised(problem, 'flotilla peers balance'), '--yes']), /peer-2 takes no part: it can neither take/)
   for (const cid of cids) await until('the old copy is unpinned', async () => (await world.holders(cid)).length === 2)
   await settled(world.daemons)
   await flotilla(world, advised(problem, 'flotilla ipfs gc'))

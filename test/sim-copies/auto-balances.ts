@@ -127,7 +127,8 @@ class AutoBalances {
     const odd = this.#live.find(one => log.pins.get(one.cid)?.allocations.length !== copies || this.#copiesOf(one) !== copies)
     if (odd) world.fail(invariant, `${odd.cid} has ${this.#copiesOf(odd)} copies, and the holders ${log.pins.get(odd.cid)?.allocations}`)
     const { content, holders } = this.#chosen ?? {}
-    if (content && holders?.some(id => !log.pins.get(content.cid)?.allocations.includes(id))) world.fail(invariant, 'a pin has left its chosen peers')
+    if (content && holders?.some(id => !log.pins.get(content.cid)?.allocations.includes(id)))
+      world.fail(invariant, 'a pin has left its chosen peers')
     // Garbage is no reason to give, but a member that has much of it takes nothing.
     const fullest = Math.max(...members.map(member => this.#pinnedShareOf(member)))
     const emptiest = Math.min(...members.filter(({ kubo }) => kubo.storageMaxBytes < 900_000).map(shareOf))

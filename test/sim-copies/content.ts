@@ -5,7 +5,7 @@ import * as dagPb from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import { CID } from 'multiformats/cid'
 import { create } from 'multiformats/hashes/digest'
-import { spareBlockOf } from '../../cluster/space/spare-block.ts'
+import { spareBlockOf, tinySpareBlocksOf } from '../../cluster/space/spare-block.ts'
 import { cidOf } from '../../src/text/codec.ts'
 import type { PeerId } from '../../src/types.ts'
 import { type Block, blocksOf, keyOf } from '../support/kubo-model/blocks.ts'
@@ -77,8 +77,8 @@ const laterBlocks = new Map<string, Block>()
 
 /** A peer whose disk is full looks for its spare block before it collects. */
 export function addSpareBlock(peer: PeerId): void {
-  const block = spareBlockOf(peer)
-  laterBlocks.set(block.cid, { ...block, name: `spare block of ${peer}`, links: [] })
+  for (const block of [spareBlockOf(peer), ...tinySpareBlocksOf(peer)])
+    laterBlocks.set(block.cid, { ...block, name: `spare block of ${peer}`, links: [] })
 }
 
 /** Makes a leaf, or a node that is padded like the roots of {@link sizedFiles}. */

@@ -449,6 +449,13 @@ export const mutations: readonly Mutation[] = [
     wrong: 'false'
   },
   {
+    name: 'moves-a-pin-that-is-still-being-fetched',
+    profile: 'balances',
+    file: 'features/balance/balancer',
+    line: "copies.every(({ status }) => status === 'pinned')",
+    wrong: 'true'
+  },
+  {
     name: 'lets-a-large-disk-block-the-others',
     profile: 'balances',
     file: 'features/balance/balance-planner',

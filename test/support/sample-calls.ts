@@ -7,7 +7,12 @@ import { testCid } from './cids.ts'
 
 const texts = ['7', '2h', 'true', 'books.example', '/ipns/books.example', '{"a":"b"}', testCid(1), 'token']
 const peer = '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN'
-const bodies = [{ cids: [testCid(1)], taken: '2026-05-11T10:17:41Z' }, { reason: 'a court order' }]
+const bodies = [
+  { cids: [testCid(1)], taken: '2026-05-11T10:17:41Z' },
+  { pins: [{ cid: testCid(1) }] },
+  { blocks: [{ cid: testCid(1) }] },
+  { reason: 'a court order' }
+]
 
 export const sampleCalls = Object.entries(declarations).flatMap(([name, declared]) => {
   if (declared.route === null) return []

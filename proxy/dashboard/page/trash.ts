@@ -183,7 +183,7 @@ function heldText(): string {
   const risk = 'Content that is not held stays only while another request wants it, or until Kubo collects garbage.'
   if (held === undefined) return risk
   const size = heldSize(held, peers, formatBytes)
-  const space = size === undefined ? '' : `, which takes ${size}. Blocks that it shares with pins do not become free`
+  const space = size === undefined ? '' : `, which takes ${size}`
   return `The Kubos hold the content of ${plural(held.pins, 'removed pin')}${space}.`
 }
 

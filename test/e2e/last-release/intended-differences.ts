@@ -40,8 +40,38 @@ export const intendedDifferences: readonly IntendedDifference[] = [
     })
   ),
   ...imports(),
-  ...scripts()
+  ...scripts(),
+  ...newSetting()
 ]
+
+function newSetting(): readonly IntendedDifference[] {
+  const settings = [
+    ['cluster.replication_factor_min', '1', 'cluster'],
+    ['cluster.replication_factor_max', '2', 'cluster'],
+    ['cluster.disable_repinning', 'false'],
+    ['allocator.balanced.allocate_by', '["tag:group","freespace"]'],
+    ['flotilla.spread_older_pins', 'false'],
+    ['flotilla.require_token', 'false'],
+    ['flotilla.admission', 'secret'],
+    ['flotilla.demote_silent_voters', 'true'],
+    ['flotilla.pin_wait', 'min'],
+    ['flotilla.repin_delay', '10m0s'],
+    ['flotilla.unpin_delay', '0s'],
+    ['flotilla.scrub_interval', '24h0m0s'],
+    ['flotilla.auto_balance', 'false']
+  ].map(([key, value, source = 'default']) => ({ key, value, source }))
+  const lineOf = (some: typeof settings): string => `out ${JSON.stringify({ settings: some, notes: [] })}`
+  const why = { type: 'addition', reason: 'The new setting comes last in the list.' } as const
+  return [
+    {
+      step: 'settings: flotilla config ls',
+      old: [],
+      new: ['out flotilla.auto_balance           false                      default'],
+      ...why
+    },
+    { step: 'settings: flotilla config ls --json', old: [lineOf(settings.slice(0, -1))], new: [lineOf(settings)], ...why }
+  ]
+}
 
 function imports(): readonly IntendedDifference[] {
   const stepOf = (words: string): string => `import of ${words}: flotilla state import ${words}`
