@@ -32,3 +32,9 @@ test('every link of a page to another one leads there', () => {
   })
   assert.deepEqual(broken, [])
 })
+
+test('the contents of the manual lead to each of its pages', () => {
+  const contents = readFileSync(join(root, 'docs/README.md'), 'utf8')
+  const unlisted = globSync('**/*.md', { cwd: join(root, 'docs') }).filter(page => page !== 'README.md' && !contents.includes(`](${page})`))
+  assert.deepEqual(unlisted, [])
+})

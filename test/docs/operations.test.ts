@@ -1,6 +1,6 @@
 /**
  * Every command of the pages for operators, in their order, on machines that share nothing but the operator's working folder.
- * The machines have no systemd, so its commands are read as "Without systemd" in docs/operations.md says.
+ * The machines have no systemd, so its commands are read as "Without systemd" in docs/by-hand.md says.
  */
 
 import assert from 'node:assert/strict'
@@ -17,26 +17,40 @@ import { until } from '../support/until.ts'
 // Covers: docs, cli/commands
 
 /** A page goes on with the machines that the page before it has left. */
-const pages = ['operations.md', 'failures.md', 'backup.md', 'places.md']
+const pages = [
+  'by-hand.md',
+  'pinning.md',
+  'operations.md',
+  'members.md',
+  'network.md',
+  'failures.md',
+  'disks.md',
+  'stolen.md',
+  'backup.md',
+  'lost-majority.md',
+  'places.md'
+]
 /** The machines are named `peer-0` and so on, in this order. */
-const hostKeys = ['a', 'b', 'c', 'f', 'd', 'e']
+const hostKeys = ['a', 'b', 'c', 'f', 'd', 'e', 'g']
 const pinned = 'QmZULkCELmmk5XNfCgTnCyFgAVxBRBXyDHGGMVoLFLiXEN'
 const kill = 'kill -9 "$(cat ~/.flotilla/pid)"'
 /** What has happened to the reader before a block, by the beginning of its commands. Each entry is used once, in this order. */
 const setUps: readonly (readonly [page: string, block: string, steps: readonly (readonly [host: string, script: string])[]])[] = [
-  ['failures.md', 'flotilla peers ls', [['c', kill]]],
+  // The later sections are written for three members.
+  ['members.md', 'flotilla leave', [['g', 'flotilla leave']]],
+  ['members.md', 'flotilla peers ls', [['c', kill]]],
   ['backup.md', 'sudo -u flotilla', [['f', kill]]],
   [
     'backup.md',
     'flotilla state import --file',
     [
       ['f', 'flotilla daemon'],
-      ['b', `flotilla pin rm ${pinned}`]
+      ['e', `flotilla pin rm ${pinned}`]
     ]
   ],
-  ['backup.md', 'flotilla init', [['b', `flotilla pin ls ${pinned}`]]],
+  ['backup.md', 'flotilla init', [['e', `flotilla pin ls ${pinned}`]]],
   [
-    'backup.md',
+    'lost-majority.md',
     'systemctl stop',
     [
       ['e', kill],

@@ -15,7 +15,10 @@ import { until } from '../support/until.ts'
 // Covers: docs, cli/commands, src/status, cluster/health
 
 /** Within a state, the blocks run in this order. The first page shows a cluster without a backup. */
-const pages = ['monitoring', 'production', 'applications', 'operations', 'places', 'garbage-collection', 'backup', 'capacity', 'failures']
+const pages = [
+  ...['monitoring', 'production', 'by-hand', 'applications', 'pinning', 'operations', 'members'],
+  ...['places', 'garbage-collection', 'backup', 'capacity', 'failures']
+]
 const blocks = pages.flatMap(page => blocksOf(`${page}.md`))
 /** applications.md uploads it. */
 const hello = parseCid('QmZULkCELmmk5XNfCgTnCyFgAVxBRBXyDHGGMVoLFLiXEN')

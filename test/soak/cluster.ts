@@ -127,7 +127,7 @@ export class Cluster implements AsyncDisposable {
     await waitFor('the balance ends', progress, hangMs, () => this.#run.isInFault)
   }
 
-  /** Destroys a machine, and replaces it as docs/failures.md says. Content with a single copy would rightly be lost, so there is none. */
+  /** Destroys a machine, and replaces it as docs/members.md says. Content with a single copy would rightly be lost, so there is none. */
   async replace(place: number): Promise<void> {
     await this.#run.fault(async begin => {
       const [lost, member] = [this.machines[place], this.machines[(place + 1) % this.machines.length]] as [Machine, Machine]
