@@ -56,7 +56,7 @@ before(async () => {
 })
 after(() => world[Symbol.asyncDispose]())
 
-// Evidence for: A corrupt or missing block in Kubo
+// Evidence for: A corrupt or missing block in Kubo; Damage is repaired
 test(`one scrub heals 100 blocks of which one good copy is left, and each peer counts its own (seed ${seed})`, async () => {
   const random = new Random(seed)
   const chosen = new Set(pins.flatMap(({ inner }) => inner))

@@ -22,7 +22,7 @@ after(() => cluster[Symbol.asyncDispose]())
 const killKubo = async (number: number) =>
   process.kill(Number(await readFile(join(cluster.peer(number).kuboDir, 'pid'), 'utf8')), 'SIGKILL')
 
-// Evidence for: Pin; kill -9 of all; RS10
+// Evidence for: Pin; kill -9 of all; RS10; An acknowledged pin is not forgotten
 test('all three are killed at once under load: every acknowledged pin survives', async () => {
   await using client = cluster.client(1)
   const pids = await Promise.all([0, 1, 2].map(number => cluster.pidOf(number)))

@@ -46,7 +46,7 @@ const reads: readonly (readonly [title: string, peer: number, bad: keyof Folder,
   ['a download that is cut off', 1, 'leaf', ({ root }) => gateway(1, `${root}/a%20b`)]
 ]
 
-// Evidence for: A corrupt or missing block in Kubo
+// Evidence for: A corrupt or missing block in Kubo; Damage is repaired
 for (const [title, number, bad, request] of reads)
   test(`a bad block is replaced after ${title}`, async ({ signal }) => {
     const folder = await upload()

@@ -89,7 +89,7 @@ describe('status', () => {
     await isPinned(cid)
   })
 
-  // Evidence for: Status
+  // Evidence for: Status; Damage is repaired
   test('a Kubo that comes back with an empty repository has no pinned copies, and gets them again', async () => {
     const cid = await pinned()
     await kubo.kill()

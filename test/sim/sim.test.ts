@@ -14,7 +14,7 @@ import { type Outcome, simulate } from './world.ts'
 const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 200)
 const first = Number(process.env.FLOTILLA_SIM_FIRST ?? 1)
 
-// Evidence for: Power cut of all; A one-way or partial partition; A frozen process; A failing disk; RS7; RS32; RS63
+// Evidence for: Power cut of all; A one-way or partial partition; A frozen process; A failing disk; RS7; RS32; RS63; An acknowledged pin is not forgotten
 test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heals`, async t => {
   const outcomes: Outcome[] = []
   for (let seed = first; seed < first + seeds; seed++) outcomes.push(await simulate(seed))

@@ -8,6 +8,7 @@ import type { PeerId } from '../../../src/types.ts'
 const overview = { pins: 9, copies: { pinned: 18 }, problems: [] }
 const counted = { ageMs: 0, pins: 9, short: 0, unreachable: 0, arriving: 0 }
 
+// Evidence for: `status` counts before it reassures
 test('"Nothing is wrong" needs a count that covers all pins and finds no copy missing', () => {
   assert.deepEqual(describeHealth(overview, counted), ['Nothing is wrong.'])
   assert.match(describeHealth(overview, null).join(), /is not known/)

@@ -138,6 +138,7 @@ test('a copy is spare when its pin is gone, or when its holders have found it in
   assert.equal(await isSpare(second), false, 'a holder keeps its copy')
 })
 
+// Evidence for: A moved copy is verified first
 test('a copy waits for all holders but lost ones, and always for the minimum', async () => {
   const members = three()
   const [first, second] = members
@@ -262,6 +263,7 @@ test('without contact, a peer that has a state starts its tracker suspended, unl
   assert.deepEqual(removed.trackerCalls, ['stop'])
 })
 
+// Evidence for: A moved copy is verified first
 test('a holder whose Kubo lists the pin but cannot read it does not count', async () => {
   const [first, second] = three()
   for (const member of [first, second]) member.apply(on([b], 1), 5)
