@@ -67,7 +67,7 @@ jobs:
           cache: false
 
       # .ci/run installs the S3 servers with micromamba.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
 
@@ -78,7 +78,7 @@ jobs:
           sudo apt-get install -y --no-install-recommends caddy etcd-client etcd-server fish g++-12 haproxy nftables prometheus zsh
           sudo systemctl stop caddy etcd haproxy prometheus
 
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/flotilla
           key: ubuntu-24.04-${{ matrix.part }}-${{ hashFiles('.ci/run', 'package.json', 'cli/up/kubo/*.ts', 'test/support/*-programs.ts', 'test/support/releases.ts') }}
@@ -96,7 +96,7 @@ jobs:
       - run: sudo chown --recursive "$USER" ~/.cache/flotilla
 
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failures-${{ strategy.job-index }}
           path: ${{ runner.temp }}/failures

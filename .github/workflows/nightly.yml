@@ -53,7 +53,7 @@ jobs:
 
       # The long tests print their failures, but the soak writes the logs of its peers to files.
       - if: failure() && contains(matrix.command, 'soak')
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: soak
           path: |

@@ -53,7 +53,7 @@ jobs:
           (cd "$out" && sha256sum flotilla-* > SHA256SUMS)
           awk -v version="$version" '$1 == "##" { isWanted = $2 == version; next } isWanted' CHANGELOG.md |
             sed "s#](docs/#]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/#g" > "$out/notes.md"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: ${{ runner.temp }}/release
@@ -66,7 +66,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md flotilla-* SHA256SUMS
