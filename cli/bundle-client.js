@@ -4,7 +4,7 @@
  *
  * Usage, after tsc: node cli/bundle-client.js [FOLDER]; FOLDER is `dist` by default.
  */
-import { readFileSync, rmSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -13,11 +13,12 @@ import { build } from 'esbuild'
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const outfile = resolve(process.argv[2] ?? join(root, 'dist'), 'src/runtime/http-agent.js')
 
-await build({
+const { metafile } = await build({
   absWorkingDir: root,
   entryPoints: ['src/runtime/http-agent.ts'],
   outfile,
   bundle: true,
+  metafile: true,
   format: 'esm',
   platform: 'node',
   target: 'node22.19',
@@ -35,3 +36,4 @@ await build({
   ]
 })
 rmSync(`${outfile}.map`, { force: true })
+writeFileSync(join(dirname(outfile), 'metafile.json'), JSON.stringify(metafile))

@@ -40,13 +40,14 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     minifyWhitespace: true,
     minifySyntax: true,
     lineLimit: 160,
+    // `bundle-licences.js` collects them in one file.
     legalComments: 'none',
     // Its binary is found from its own folder.
     external: ['classic-level'],
     plugins: [builtins(), parts(), latePackages(), smaller()]
   })
   for (const { path, text } of outputFiles) replace(path, withoutStaleErrors(text))
-  replace(join(folder, 'program/LICENSES.txt'), licences(Object.keys(metafile.inputs)))
+  replace(join(folder, 'program/metafile.json'), JSON.stringify({ outputs: metafile.outputs }))
   const made = new Set(outputFiles.map(({ path }) => path))
   for (const name of readdirSync(join(folder, 'program'))) {
     const path = join(folder, 'program', name)
@@ -200,17 +201,6 @@ function smaller() {
       )
     }
   }
-}
-
-/** The licences of all packages in the program. @param {readonly string[]} inputs */
-function licences(inputs) {
-  const packages = new Set(inputs.flatMap(input => /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(input)?.[1] ?? []))
-  const texts = [...packages].sort().map(path => {
-    const { name, version, license } = JSON.parse(readFileSync(join(root, path, 'package.json'), 'utf8'))
-    const files = readdirSync(join(root, path)).filter(file => /^(licen[cs]e|copying|notice)/i.test(file))
-    return [`${name} ${version}: ${license}`, ...files.map(file => readFileSync(join(root, path, file), 'utf8').trim())].join('\n\n')
-  })
-  return `The files in this folder contain these packages.\n\n${texts.join(`\n\n${'-'.repeat(80)}\n\n`)}\n`
 }
 
 /**

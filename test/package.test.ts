@@ -19,6 +19,7 @@ import { testCluster } from './support/test-cluster.ts'
 import { until } from './support/until.ts'
 
 // Covers: package.json, package-lock.json, prepare.sh, tsconfig.build.json, cli/bin.js, cli/bundle.js, cli/bundle-client.js, src/index.ts
+// Covers: cli/bundle-licences.js, proxy/dashboard/bundle.js, .npmrc
 
 const run = promisify(execFile)
 const oldest = await oldestNode()
@@ -38,6 +39,23 @@ describe('the package', () => {
     const { folder, manifest } = installed
     assert.ok(manifest.files.includes('dist') && manifest.files.includes(manifest.bin.flotilla))
     for (const target of Object.values(manifest.exports['.'])) await readFile(join(folder, target))
+  })
+
+  test('it lists the packages in each of its bundles, with their versions and the texts of their licences', async () => {
+    const text = await readFile(join(installed.folder, 'dist/program/LICENSES.txt'), 'utf8')
+    const { dependencies, devDependencies } = installed.manifest
+    const versions = { ...dependencies, ...devDependencies }
+    const row = (name: string) => text.split('\n').find(line => line.startsWith(`${name} ${versions[name]}: `))
+    assert.match(row('fastify') ?? '', /: MIT; in program$/)
+    assert.match(row('multiformats') ?? '', /: Apache-2.0 OR MIT; in program, dashboard$/)
+    assert.match(row('undici') ?? '', /: MIT; in program, client$/)
+    assert.equal(row('classic-level'), undefined)
+    for (const file of ['fastify/LICENSE', 'undici/lib/web/fetch/LICENSE'])
+      assert.ok(text.includes((await readFile(resolve(import.meta.dirname, '../node_modules', file), 'utf8')).trim()), file)
+    assert.match(text, /^\/\*! noble-ciphers - MIT License/m)
+    // libp2p has no licence file.
+    assert.match(text, /^Copyright the authors of libp2p\. Licensed under Apache-2.0 OR MIT/m)
+    assert.match(text, /^The text of Apache-2.0\n\nApache License.*END OF TERMS AND CONDITIONS/ms)
   })
 
   /** Compiles programs against the built declarations. @returns the errors of the compiler */

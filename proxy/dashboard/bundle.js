@@ -21,7 +21,8 @@ export const withoutDescriptions = {
 }
 
 /**
- * @returns {Promise<{ files: ReadonlyMap<string, Uint8Array>, sources: readonly string[] }>} the files by name, and the paths of their sources
+ * @returns {Promise<{ files: ReadonlyMap<string, Uint8Array>, sources: readonly string[], metafile: import('esbuild').Metafile }>}
+ *   the files by name, the paths of their sources, and esbuild's record of what each file contains
  * @throws {Error} if a source does not compile
  */
 export async function bundlePage() {
@@ -44,7 +45,7 @@ export async function bundlePage() {
   await stop()
   const files = new Map(outputFiles.map(({ path, contents }) => [basename(path), contents]))
   for (const name of staticFiles) files.set(name, minifiedMarkup(await readFile(join(folder, name), 'utf8')))
-  return { files, sources: [...Object.keys(metafile.inputs), ...staticFiles].map(path => resolve(folder, path)) }
+  return { files, metafile, sources: [...Object.keys(metafile.inputs), ...staticFiles].map(path => resolve(folder, path)) }
 }
 
 /** Drops the indentation, and the comments that fill a line. @param {string} markup */
@@ -55,5 +56,7 @@ function minifiedMarkup(markup) {
 if (process.argv[1] === self) {
   const outFolder = resolve(process.argv[2] ?? 'dist/program/page')
   await mkdir(outFolder, { recursive: true })
-  for (const [name, bytes] of (await bundlePage()).files) await writeFile(join(outFolder, name), bytes)
+  const { files, metafile } = await bundlePage()
+  for (const [name, bytes] of files) await writeFile(join(outFolder, name), bytes)
+  await writeFile(join(outFolder, 'metafile.json'), JSON.stringify(metafile))
 }

@@ -76,9 +76,3 @@ test('ordinary commands load none of the packages for Kubo, uploads and editing 
     assert.deepEqual(await foundIn(loaded.map(url => fileURLToPath(url))), [], command)
   }
 })
-
-test('it names the licence of each package in it', async () => {
-  const text = await readFile(join(folder, 'dist/program/LICENSES.txt'), 'utf8')
-  for (const name of ['fastify', 'zod', '@libp2p/noise', 'multiformats'])
-    assert.match(text, new RegExp(`^${name} \\d.*: .*(MIT|Apache)`, 'm'))
-})

@@ -35,7 +35,8 @@ export async function installPackage(root = ownRoot): Promise<InstalledPackage> 
     for (const words of [
       ['proxy/dashboard/bundle.js', pages],
       ['cli/bundle-client.js', dist],
-      ['cli/bundle.js', dist]
+      ['cli/bundle.js', dist],
+      ['cli/bundle-licences.js', dist]
     ] as const) {
       // Earlier versions have none.
       if (existsSync(join(root, words[0]))) await run(process.execPath, [...words], { cwd: root })
