@@ -55,7 +55,7 @@ export async function openServers(
   settings: ServersSettings
 ): Promise<Servers> {
   await using opened = new AsyncDisposableStack()
-  // prom-client is loaded only if the metrics are served.
+  // The Prometheus client is loaded only if the metrics are served.
   const metrics = settings.metrics ? new (await import('./metrics/metrics.ts')).Metrics({ api, ...measured }) : undefined
   const served = { api, access, content, uploads, log, metrics, onCertificate }
   const metricsServer: OpenServer | null = opened.use(

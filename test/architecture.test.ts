@@ -31,7 +31,7 @@ const owners: readonly (readonly [RegExp, RegExp])[] = [
   [/^kubo-rpc-client$/, /^cli\/up\/local-kubo\.ts$/],
   [/^jsonc-parser$/, /^cli\/config\/json-edit\.ts$/],
   [/^yargs/, /^cli\//],
-  [/^prom-client$/, /^proxy\/metrics\//]
+  [/^@prometheus-io\/client$/, /^proxy\/metrics\//]
 ]
 
 interface Module {

@@ -1,5 +1,5 @@
 /** The metrics of the gateway. They exist only on peers that have one. */
-import { Counter, Gauge, Histogram, type Registry } from 'prom-client'
+import { Counter, Gauge, Histogram, type Registry } from '@prometheus-io/client'
 
 const sources = ['own', 'holder', 'fetched', 'cache'] as const
 const statuses = ['2xx', '3xx', '4xx', '5xx', 'none'] as const
@@ -64,12 +64,12 @@ interface SlotCounts {
 }
 
 export class GatewayMetrics {
-  readonly #requests: Counter
-  readonly #bytes: Counter
-  readonly #firstByte: Histogram
+  readonly #requests: Counter<'status' | 'source'>
+  readonly #bytes: Counter<'source'>
+  readonly #firstByte: Histogram<'source'>
   readonly #resumes: Counter
-  readonly #refusals: Counter
-  readonly #cutOff: Counter
+  readonly #refusals: Counter<'reason'>
+  readonly #cutOff: Counter<'reason'>
   readonly #open: Gauge
   readonly #waiting: Gauge
   readonly #cacheBytes: Gauge

@@ -1,5 +1,5 @@
 /** The metrics of a peer's own machinery: consensus, its process and its background workers. */
-import { Counter, Gauge, Histogram, type Registry } from 'prom-client'
+import { Counter, Gauge, Histogram, type Registry } from '@prometheus-io/client'
 import type { ConsensusObserver } from '../../src/api/consensus-observer.ts'
 import { type WorkerTotals, workerTotals } from '../../src/runtime/worker.ts'
 
@@ -23,7 +23,7 @@ const consensusMetrics = {
   flotilla_commit_failures_total: { kind: 'counter', help: 'Changes that this peer proposed, and that ended with an error', labels: {} }
 } as const satisfies Readonly<Record<string, Row>>
 
-/** The default metrics of prom-client have the same names, but would wake an idle peer a hundred times a second. */
+/** The default metrics of the Prometheus client have the same names, but would wake an idle peer a hundred times a second. */
 const sampledMetrics: Readonly<Record<string, SampledRow>> = {
   process_cpu_seconds_total: ofProcess('counter', 'User and system CPU time', () => {
     const { user, system } = process.cpuUsage()

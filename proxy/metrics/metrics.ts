@@ -6,7 +6,7 @@
  * @see https://prometheus.io/docs/practices/naming/
  */
 
-import { Counter, Gauge, Registry } from 'prom-client'
+import { Counter, Gauge, Registry } from '@prometheus-io/client'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import type { ConsensusObserver } from '../../src/api/consensus-observer.ts'
 import type { Publication } from '../../src/api/followers.ts'
