@@ -5,7 +5,8 @@ WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY . .
-RUN npm run build && npm prune --omit=dev --ignore-scripts
+# The image runs the bundle, so it needs neither the development dependencies nor the .npmrc that keeps them.
+RUN npm run build && rm .npmrc && npm prune --omit=dev --ignore-scripts
 # npm leaves out an optional peer dependency unless it is to become a dependency. The binary that the package brings does not load on every Node.
 RUN JOBS=max npm_config_build_from_source=true npm_config_nodedir=/usr/local \
     npm install --no-save --save-prod --omit=dev --foreground-scripts rocksdb@5.2.1 && \

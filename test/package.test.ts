@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
 import { socketAddressOf, urlOf } from '../src/text/address.ts'
+import { declarationsIn } from './released/declarations.ts'
 import { testCid } from './support/cids.ts'
 import { DaemonProcess } from './support/daemon-process.ts'
 import { FakeKubo } from './support/fake-kubo.ts'
@@ -39,6 +41,36 @@ describe('the package', () => {
     const { folder, manifest } = installed
     assert.ok(manifest.files.includes('dist') && manifest.files.includes(manifest.bin.flotilla))
     for (const target of Object.values(manifest.exports['.'])) await readFile(join(folder, target))
+  })
+
+  test('its dependencies are exactly the packages that its programs, its client and its declarations import', async () => {
+    const { folder, manifest } = installed
+    const { types, ...clients } = manifest.exports['.']
+    // The bundler also finds the imports that only a rare command would reach.
+    const { metafile, outputFiles } = await build({
+      absWorkingDir: folder,
+      entryPoints: [manifest.bin.flotilla, 'dist/program/*.js', 'dist/built-in-node/*.js', ...Object.values(clients)],
+      outdir: 'unwritten',
+      write: false,
+      metafile: true,
+      bundle: true,
+      splitting: true,
+      format: 'esm',
+      platform: 'node',
+      packages: 'external',
+      logLevel: 'error'
+    })
+    const captured = (texts: Iterable<string>, pattern: RegExp): string[] =>
+      [...texts].flatMap(text => Array.from(text.matchAll(pattern), ([, path = '']) => path))
+    const code = outputFiles.map(({ text }) => text)
+    const paths = [
+      ...Object.values(metafile.inputs).flatMap(({ imports }) => imports.filter(({ external }) => external).map(({ path }) => path)),
+      // A `require` that was not bundled has a longer name, which the bundler does not recognise.
+      ...captured(code, /\b_*require\d*\("([^"]+)"\)/g),
+      ...captured(declarationsIn(resolve(import.meta.dirname, '..')).values(), /(?:from |import\()['"]([^'"]+)/g)
+    ]
+    const names = paths.filter(path => !isBuiltin(path)).flatMap(path => /^(?:@[^/]+\/)?\w[^/]*/.exec(path)?.[0] ?? [])
+    assert.deepEqual([...new Set(names)].sort(), Object.keys(manifest.dependencies))
   })
 
   test('it lists the packages in each of its bundles, with their versions and the texts of their licences', async () => {
@@ -77,7 +109,7 @@ describe('the package', () => {
       strict: true,
       noEmit: true
     }
-    const options = { ...compilerOptions, skipLibCheck: true, types: [], preserveSymlinks: true }
+    const options = { ...compilerOptions, skipLibCheck: false, types: [], preserveSymlinks: true }
     await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: options, files }))
     return run(resolve(import.meta.dirname, '../node_modules/.bin/tsc'), ['-p', folder]).then(
       () => '',
@@ -199,7 +231,7 @@ describe('npm installs it from git', () => {
     manifest.scripts.build = 'mkdir -p dist/program && echo \'export const main = () => console.log("built")\' > dist/program/main.js'
     await writeFile(join(repository, 'package.json'), JSON.stringify(manifest))
     await writeFile(join(repository, 'typescript/package.json'), '{"name":"typescript","version":"1.0.0"}')
-    for (const file of ['prepare.sh', 'cli/bin.js']) await copyFile(join(root, file), join(repository, file))
+    for (const file of ['.npmrc', 'prepare.sh', 'cli/bin.js']) await copyFile(join(root, file), join(repository, file))
     const git = (...words: string[]) => run('git', ['-c', 'user.name=a', '-c', 'user.email=a@b.c', ...words], { cwd: repository })
     await git('init', '--quiet')
     await git('add', '.')
@@ -233,6 +265,13 @@ describe('npm installs it from git', () => {
 
   test('in a project that depends on it', async () => {
     const { out, err, code } = await inNewHome(`set -e; echo '{}' > package.json; npm install ${address}; npx flotilla --version`)
+    assert.equal(code, 0, err)
+    assert.match(out, /^built$/m)
+  })
+
+  test('in a clone, which needs its development dependencies even if npm is told to omit them', async () => {
+    const clone = `git clone --quiet ${address.replace('git+', '')} clone; cd clone`
+    const { out, err, code } = await inNewHome(`set -e; ${clone}; npm install --omit=dev; node cli/bin.js`)
     assert.equal(code, 0, err)
     assert.match(out, /^built$/m)
   })

@@ -78,7 +78,11 @@ export class Tasks implements AsyncDisposable {
   }
 }
 
-/** Logs errors of background tasks. If a peer cannot work without the task, it must stop the peer instead. */
+/**
+ * Logs errors of background tasks. If a peer cannot work without the task, it must stop the peer instead.
+ *
+ * @internal The package's declarations would otherwise import pino, which an installation does not have.
+ */
 export function logFailures(log: Log): (name: string, error: unknown) => void {
   return (task, error) => {
     // The store has already notified its owner, which stops the peer. Until then every task would log the same error.

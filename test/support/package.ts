@@ -12,6 +12,8 @@ const ownRoot = resolve(import.meta.dirname, '../..')
 interface Manifest {
   readonly version: string
   readonly files: readonly string[]
+  readonly dependencies: Readonly<Record<string, string>>
+  readonly devDependencies: Readonly<Record<string, string>>
   readonly bin: { readonly flotilla: string }
   readonly exports: { readonly '.': Readonly<Record<string, string>> }
 }
@@ -46,7 +48,12 @@ export async function installPackage(root = ownRoot): Promise<InstalledPackage> 
       await mkdir(dirname(join(folder, file)), { recursive: true })
       await copyFile(join(root, file), join(folder, file))
     }
-    await symlink(join(root, 'node_modules'), join(folder, 'node_modules'))
+    // Development dependencies are left out, so that a program that loads one fails here as it would for a user.
+    for (const name of Object.keys(manifest.dependencies)) {
+      const link = join(folder, 'node_modules', name)
+      await mkdir(dirname(link), { recursive: true })
+      await symlink(join(root, 'node_modules', name), link)
+    }
     return { folder, manifest, program: join(folder, manifest.bin.flotilla), [Symbol.asyncDispose]: remove }
   } catch (error) {
     await remove()
