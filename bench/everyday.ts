@@ -1,13 +1,15 @@
 /**
  * `npm run bench -- everyday`, as root: what applications do all day at port 9095. They add a small file, read it, and remove it. Four
- * members keep two copies, and are called in turn, as by a balancer. Kubos are real, and have their default settings.
+ * members keep two copies, and are called in turn, as by a balancer. Kubos are real, and have their default settings but for
+ * `Datastore.HashOnRead`. Pins by CID go to port 9094 of one member, are for every member, and return once they are agreed.
  *
  * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, kubo (one, alone), or the path of another checkout; ROUNDS, each with
- * new clusters (3); SCALE, which multiplies the calls (1); TMPDIR (/var/tmp); KUBO_BIN.
+ * new clusters (3); CASES, a regular expression for those after the first two; SCALE, which multiplies the calls (1); TMPDIR (/var/tmp); KUBO_BIN.
  */
 import { randomBytes } from 'node:crypto'
 import { Agent, request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { inline } from '../test/support/cids.ts'
 import { withoutIpfsCluster } from '../test/support/optional-programs.ts'
 import { until } from '../test/support/until.ts'
 import { Member } from './links-member.ts'
@@ -19,19 +21,27 @@ interface StoredFile {
   readonly bytes: Buffer
 }
 
+interface Load {
+  readonly clients: number
+  readonly calls: number
+  readonly rootsEach?: number
+}
+
 interface Result {
   readonly system: string
   readonly name: string
   readonly perSecond: number
-  /** Processor time for one call, until all processes are idle again. */
+  /** Processor time for one root, until all processes are idle again. */
   readonly peersMs: number
   readonly kubosMs: number
 }
 
 const memberCount = 4
 const fileBytes = 8 << 10
+const filesInOneCall = 2_000
 const boundary = 'everyday'
 const unit = 100 * Number(process.env.SCALE ?? 1)
+const chosenCases = new RegExp(process.env.CASES ?? '')
 const rounds = Number(process.env.ROUNDS ?? 3)
 const systems = process.env.SYSTEMS?.split(',') ?? [...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla', 'kubo']
 
@@ -48,7 +58,7 @@ for (let round = 1; round <= rounds; round++)
 report()
 
 async function start(system: string, opened: AsyncDisposableStack): Promise<readonly Member[]> {
-  const settings = { system, replication: 2, isInMemory: false, hasDefaultKubo: true }
+  const settings = { system, replication: 2, isInMemory: false, hasDefaultKubo: true, hashesOnRead: true }
   const members = hosts.slice(0, system === 'kubo' ? 1 : memberCount).map(host => opened.use(new Member(host, settings)))
   await Promise.all(members.map(member => member.init()))
   for (const [at, member] of members.entries()) await member.start(members.slice(0, at))
@@ -64,38 +74,55 @@ async function runCases(system: string, members: readonly Member[]): Promise<voi
   const kubos = members.flatMap(({ kubo }) => kubo?.pid ?? [])
   const agent = new Agent({ keepAlive: true })
   const files: StoredFile[] = []
-  const call = (turn: number, path: string, form?: Buffer) => post(agent, members[turn % members.length] as Member, path, form)
+  const call = (turn: number, path: string, form?: Buffer): Promise<Buffer> => {
+    const { host, peer } = members[turn % members.length] as Member
+    return post(agent, { host: host.controlAddress, port: peer ? 9095 : 5001, path: `/api/v0/${path}` }, form)
+  }
 
   const add = async (turn: number): Promise<void> => {
     const bytes = randomBytes(fileBytes)
-    const head = `--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="file"\r\n\r\n`
-    const answer = await call(turn, 'add', Buffer.concat([Buffer.from(head), bytes, Buffer.from(`\r\n--${boundary}--\r\n`)]))
+    const answer = await call(turn, 'add', formOf([bytes]))
     files.push({ cid: JSON.parse(String(answer).trim().split('\n').at(-1) ?? '').Hash, bytes })
+  }
+  const removeFrom = (first: number) => (turn: number) => call(turn, `pin/rm?arg=${files[first + turn]?.cid}`)
+  const pinInline = (turn: number): Promise<Buffer> => {
+    const path = `/pins/${inline(`everyday ${turn}`)}?replication-min=-1&replication-max=-1`
+    return post(agent, { host: (members[0] as Member).host.controlAddress, port: 9094, path })
+  }
+  const addMany = async (): Promise<void> => {
+    const answer = await call(0, 'add', formOf(Array.from({ length: filesInOneCall }, () => randomBytes(fileBytes))))
+    if (String(answer).trim().split('\n').length !== filesInOneCall) throw new Error(`not all files were added: ${answer.subarray(-200)}`)
   }
   /** Each file is read once at each member. */
   const catFrom = (first: number) => async (turn: number) => {
     const { cid, bytes } = files[first + Math.floor(turn / memberCount)] as StoredFile // enough were added
     if (!bytes.equals(await call(turn, `cat?arg=${cid}`))) throw new Error(`${cid} has other bytes`)
   }
-  const measure = async (name: string, clients: number, calls: number, one: (turn: number) => Promise<unknown>): Promise<void> => {
+  const measure = async (name: string, { clients, calls, rootsEach = 1 }: Load, one: (turn: number) => Promise<unknown>): Promise<void> => {
+    if (!name.startsWith('add,') && !chosenCases.test(name)) return
+    const roots = calls * rootsEach
     const [peersBefore, kubosBefore] = [cpuMs(peers), cpuMs(kubos)]
     const seconds = await inTurns(clients, calls, one)
     await settled([...peers, ...kubos], 60_000, { share: 0.3 })
-    const costs = { peersMs: (cpuMs(peers) - peersBefore) / calls, kubosMs: (cpuMs(kubos) - kubosBefore) / calls }
-    results.push({ system, name, perSecond: calls / seconds, ...costs })
+    const costs = { peersMs: (cpuMs(peers) - peersBefore) / roots, kubosMs: (cpuMs(kubos) - kubosBefore) / roots }
+    results.push({ system, name, perSecond: roots / seconds, ...costs })
   }
 
   await inTurns(8, 3 * unit, add)
   await settled([...peers, ...kubos], 60_000)
   files.length = 0
-  await measure('add, 1 client', 1, unit, add)
-  await measure('add, 32 clients', 32, 6 * unit, add)
+  await measure('add, 1 client', { clients: 1, calls: unit }, add)
+  await measure('add, 32 clients', { clients: 32, calls: 6 * unit }, add)
   // Without this, a member could read blocks that an upload has left there.
   await sleep(3_000)
   for (const member of members) await member.askKubo('repo/gc')
-  await measure('cat, 1 client', 1, memberCount * unit, catFrom(0))
-  await measure('cat, 32 clients', 32, memberCount * 6 * unit, catFrom(unit))
-  await measure('pin/rm, 1 client', 1, unit, turn => call(turn, `pin/rm?arg=${files[turn]?.cid}`))
+  await measure('cat, 1 client', { clients: 1, calls: memberCount * unit }, catFrom(0))
+  await measure('cat, 32 clients', { clients: 32, calls: memberCount * 6 * unit }, catFrom(unit))
+  await measure('pin/rm, 1 client', { clients: 1, calls: unit }, removeFrom(0))
+  await measure('pin/rm, 32 clients', { clients: 32, calls: 6 * unit }, removeFrom(unit))
+  // ipfs-cluster makes one folder of several files.
+  if (system !== 'ipfs-cluster') await measure('many files in one add', { clients: 1, calls: 1, rootsEach: filesInOneCall }, addMany)
+  if (system !== 'kubo') await measure('pins by CID, 64 clients', { clients: 64, calls: 30 * unit }, pinInline)
   agent.destroy()
 }
 
@@ -110,29 +137,39 @@ async function inTurns(clients: number, calls: number, one: (turn: number) => Pr
   return (performance.now() - startMs) / 1_000
 }
 
-function post(agent: Agent, { host, peer }: Member, path: string, form?: Buffer): Promise<Buffer> {
+function formOf(files: readonly Buffer[]): Buffer {
+  const headOf = (at: number) => Buffer.from(`--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="file-${at}"\r\n\r\n`)
+  return Buffer.concat([...files.flatMap((bytes, at) => [headOf(at), bytes, Buffer.from('\r\n')]), Buffer.from(`--${boundary}--\r\n`)])
+}
+
+function post(
+  agent: Agent,
+  target: { readonly host: string; readonly port: number; readonly path: string },
+  form?: Buffer
+): Promise<Buffer> {
   const headers = form && { 'content-type': `multipart/form-data; boundary=${boundary}` }
   return new Promise((resolve, reject) => {
-    const options = { agent, host: host.controlAddress, port: peer ? 9095 : 5001, method: 'POST', path: `/api/v0/${path}`, headers }
+    const options = { ...target, agent, method: 'POST', headers }
     const sent = request(options, async response => {
       const body = Buffer.concat(await response.toArray())
       if (response.statusCode === 200) resolve(body)
-      else reject(new Error(`${path}: ${body}`))
+      else reject(new Error(`${target.path}: ${body}`))
     })
     sent.on('error', reject).end(form)
   })
 }
 
-/** Medians of the rounds. Rates are also given relative to that of the first system. */
+/** Medians of the rounds. Rates are also given relative to that of the first system that has the case. */
 function report(): void {
-  console.log('case | system | calls a second | relative | each round | CPU ms of the peers | of the Kubos')
+  console.log('case | system | roots a second | relative | each round | CPU ms of the peers | of the Kubos')
   for (const [name, ofCase] of Map.groupBy(results, result => result.name)) {
     const medianOf = (system: string | undefined, key: 'perSecond' | 'peersMs' | 'kubosMs'): number =>
       median(ofCase.filter(result => result.system === system).map(result => result[key]))
-    for (const system of systems) {
+    const measured = systems.filter(system => ofCase.some(result => result.system === system))
+    for (const system of measured) {
       const rate = medianOf(system, 'perSecond')
       const each = ofCase.filter(result => result.system === system).map(({ perSecond }) => perSecond.toFixed(0))
-      const rates = [rate.toFixed(0), (rate / medianOf(systems[0], 'perSecond')).toFixed(2), each.join(' ')]
+      const rates = [rate.toFixed(0), (rate / medianOf(measured[0], 'perSecond')).toFixed(2), each.join(' ')]
       console.log([name, system, ...rates, medianOf(system, 'peersMs').toFixed(1), medianOf(system, 'kubosMs').toFixed(1)].join(' | '))
     }
   }

@@ -24,6 +24,8 @@ interface MemberSettings {
   readonly storageMaxMiB?: number
   /** The Kubo has none of the recommended settings. */
   readonly hasDefaultKubo?: boolean
+  /** A default Kubo gets `Datastore.HashOnRead`, without which members do not relay reads to it. */
+  readonly hashesOnRead?: boolean
   /** Of `flotilla init`. */
   readonly profile?: 'wan'
   /** Of ipfs-cluster. Default: Raft. */
@@ -48,7 +50,7 @@ export class Member implements AsyncDisposable {
   }
 
   async init(): Promise<void> {
-    const { system, isInMemory, storageMaxMiB, hasDefaultKubo, profile, consensus = 'raft' } = this.#settings
+    const { system, isInMemory, storageMaxMiB, hasDefaultKubo, hashesOnRead, profile, consensus = 'raft' } = this.#settings
     await mkdir(this.kuboFolder)
     if (isInMemory) shell('mount -t tmpfs tmpfs "$1"', this.kuboFolder)
     if (hasDefaultKubo) await this.host.run([ipfs, 'init', '--profile', 'test'], { env: this.#env })
@@ -57,6 +59,7 @@ export class Member implements AsyncDisposable {
     const synced = (_: string, value: { type?: string } | null) => (value?.type === 'flatfs' ? { ...value, sync: true } : value)
     const config = JSON.parse(await readFile(file, 'utf8'), hasDefaultKubo ? undefined : synced)
     if (hasDefaultKubo) setSetting(config, 'Routing.Type', 'none')
+    if (hashesOnRead) setSetting(config, 'Datastore.HashOnRead', true)
     setSetting(config, 'Addresses.API', '/ip4/0.0.0.0/tcp/5001')
     setSetting(config, 'Addresses.Swarm', [`/ip4/${this.host.address}/tcp/4001`])
     if (storageMaxMiB) setSetting(config, 'Datastore.StorageMax', `${storageMaxMiB}MiB`)

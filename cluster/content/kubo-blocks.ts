@@ -13,6 +13,7 @@ import { ClusterError, invalid } from '../../src/errors.ts'
 import { blockBuffer, recycle } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
+import { inParallel } from '../../src/runtime/pool.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { unjoined } from '../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
@@ -24,6 +25,7 @@ import type { FaultyBlock } from '../kubo/block-faults.ts'
 import type { GateOptions, Purpose } from '../kubo/block-gate.ts'
 import type { BlockReplacer } from '../kubo/block-replacer.ts'
 import type { Carrier } from '../net/carrier.ts'
+import type { Tracker } from '../tracker/tracker-api.ts'
 import type { BlockCache } from './block-cache.ts'
 import { SharedStreams } from './shared-streams.ts'
 
@@ -34,6 +36,7 @@ export interface KuboBlocksParts {
   readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
   readonly cache: Pick<BlockCache, 'get'>
   readonly guard: Pick<SwarmGuard, 'requireSource'>
+  readonly tracker: Pick<Tracker, 'expectBlocks'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void
@@ -43,13 +46,19 @@ export interface KuboBlocksParts {
 
 export interface BlockRequest {
   readonly action: (typeof actions)[number]
-  /** To read or to find, in version 1. With `offer`: the root, as its pin names it. */
+  /** To read or to find, in version 1. With `offer`: the roots, as their pins name them. 0.7.0 takes the others for blocks below the first. */
   readonly cids: readonly Cid[]
   readonly ahead: number
   /** With `find`: only the sizes are wanted. */
   readonly isSizeOnly?: boolean
   /** With `read`: blocks may come from the peer's memory, which does not show that its Kubo has them. */
   readonly usesCache?: boolean
+}
+
+export interface OfferedContent {
+  readonly root: Cid
+  /** The root first. */
+  readonly blocks: readonly Block[]
 }
 
 export interface TransferOptions extends Abortable {
@@ -137,30 +146,32 @@ export class KuboBlocks {
   }
 
   /**
-   * Has the Kubo of another member store all blocks of a pin that it is about to get, if its admission allows that.
-   *
-   * @param content.blocks the root first
+   * Has the Kubo of another member store all blocks of pins that it is about to get, if its admission allows that.
    * @throws ClusterError as {@link ask}
    */
-  async offer(
-    peer: PeerId,
-    { root, blocks }: { readonly root: Cid; readonly blocks: readonly Block[] },
-    { signal }: { readonly signal: AbortSignal }
-  ): Promise<void> {
-    const request = await encoded({ action: 'offer', cids: [root], ahead: 0 }, blocks)
+  async offer(peer: PeerId, contents: readonly OfferedContent[], { signal }: { readonly signal: AbortSignal }): Promise<void> {
+    const blocks = contents.flatMap(({ blocks }) => blocks)
+    const request = await encoded({ action: 'offer', cids: contents.map(({ root }) => root), ahead: 0 }, blocks)
     using answer = await this.#offers.send(peer, request, { key: 'offer', signal })
     await Array.fromAsync(answer.read(signal))
   }
 
-  /** The root goes last, and in the one way that wakes a `pin/add` which already waits for it. */
-  async #takeOffer([cid]: readonly Cid[], [root, ...below]: readonly Block[], from: PeerId, signal: AbortSignal): Promise<void> {
-    const { kubo, bitswap, guard, requireState } = this.#parts
-    if (cid === undefined || root?.cid !== blockCid(cid)) throw invalid('the offer does not begin with its root')
+  async #takeOffer(roots: readonly Cid[], blocks: readonly Block[], from: PeerId, signal: AbortSignal): Promise<void> {
+    const { kubo, bitswap, guard, tracker, requireState } = this.#parts
+    const left = new Map(blocks.map(block => [block.cid, block]))
+    if (roots.length === 0 || roots.some(root => !left.has(blockCid(root)))) throw invalid('the offer lacks one of its roots')
     requireState()
+    using arriving = tracker.expectBlocks(roots)
+    // Only `supply` wakes a `pin/add` that waits already, so such a root goes last, and by itself. For one root that is also the cheaper call.
+    const supplied = (roots.length === 1 ? roots : arriving.fetching).flatMap(cid => {
+      const block = left.get(blockCid(cid))
+      return block && left.delete(block.cid) ? { cid, bytes: block.bytes } : []
+    })
     await guard.requireSource(from, { signal })
-    if (below.length > 0) await kubo.write(below, { purpose: 'pipeline', signal })
-    await bitswap.supply({ cid, bytes: root.bytes }, { purpose: 'pipeline', signal })
-    for (const { bytes } of [root, ...below]) this.offeredBytes += bytes.length
+    if (left.size > 0) await kubo.write([...left.values()], { purpose: 'pipeline', signal })
+    await inParallel(supplied, root => bitswap.supply(root, { purpose: 'pipeline', signal }))
+    arriving.onStored()
+    for (const { bytes } of blocks) this.offeredBytes += bytes.length
   }
 
   async *#local(

@@ -11,13 +11,13 @@ import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lif
 import { versionsOf } from '../../src/text/codec.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { ReadPermits } from '../admission/read-permits.ts'
-import type { Blocks } from '../kubo/blocks.ts'
+import type { Denylist } from '../kubo/denylist.ts'
 import type { Pinset } from '../state/pinset.ts'
 
 export interface ReadHoldersParts extends Pick<ContentApi, 'self' | 'locate' | 'isDenied'> {
   readonly pinset: Pick<Pinset, 'get'>
   readonly reads: Pick<ReadPermits, 'hasReached'>
-  readonly blocks: Pick<Blocks, 'presenceOf'>
+  readonly denylist: Pick<Denylist, 'allows'>
   /** Whether a member's Kubo is known to hash each block that it reads. */
   readonly hashesOnRead: (member: PeerId) => boolean
   readonly clock: Pick<Clock, 'monotonicMs'>
@@ -61,7 +61,7 @@ export class ReadHolders {
   }
 
   async #choose(paths: readonly string[], { canBeContinued, signal }: HolderSearch): Promise<readonly PeerId[]> {
-    const { self, reads, blocks, hashesOnRead } = this.#parts
+    const { self, reads, denylist, hashesOnRead } = this.#parts
     if (!this.#settings.readsFromHolders && !(await reads.hasReached('short'))) return []
     const mayCache = !(await reads.hasReached('crowded'))
     const hasRoom = mayCache || !(await reads.hasReached('nearly full'))
@@ -74,8 +74,8 @@ export class ReadHolders {
     const near = holders.filter(peer => !this.#isDistant(peer))
     if (holders.length === 0 || complete.includes(self) || (mayCache && near.length === 0)) return []
     // Only this Kubo knows its denylist, and it refuses a path in its own words.
-    const found = await Promise.all(paths.map(path => blocks.presenceOf(path, { signal })))
-    if (found.some(presence => presence === 'blocked' || presence === 'unknown')) return []
+    const areAllowed = await Promise.all(paths.map(path => denylist.allows(path, { signal })))
+    if (areAllowed.includes(false)) return []
     return [...new Set([...near.filter(hashesOnRead), ...hashing, ...near, ...holders])]
   }
 

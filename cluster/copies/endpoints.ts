@@ -57,6 +57,18 @@ export const copyStatus = endpoint('pins/copy', {
   timeoutMs: ({ waitMs }) => waitMs + 5_000
 })
 
+export const polledMax = 128
+
+/**
+ * {@link copyStatus} for several new pins: a long poll that ignores progress, until their statuses differ from `notStarted`. It returns
+ * shortly after the first one does. 0.7.0 does not serve it.
+ */
+export const copyStatuses = endpoint('pins/copies', {
+  request: tuple({ pins: z.array(tuple({ cid: binaryCid, version: z.number() })).max(polledMax), waitMs: z.number().min(0).max(10_000) }),
+  response: z.array(z.union([z.literal('not_applied'), localStatus])),
+  timeoutMs: ({ waitMs }) => waitMs + 5_000
+})
+
 /** The most pins in one {@link ExceptionsQuery}. */
 export const queryPinsMax = 1_000
 const versionedPins = z.array(tuple({ cid: binaryCid, version: z.number() })).max(queryPinsMax)

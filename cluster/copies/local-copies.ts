@@ -10,11 +10,12 @@ import type { Pinset } from '../state/pinset.ts'
 import { statusFromRecord } from '../tracker/local-status.ts'
 import { type CopyRecord, isLostCopy, type Records } from '../tracker/records.ts'
 import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
-import { fingerprint, notStarted, plainCopy } from './copy.ts'
+import { notStarted, plainCopy } from './copy.ts'
 import {
   confirmManual,
   copyReplaced,
   copyStatus,
+  copyStatuses,
   type Exception,
   type Exceptions,
   type ExceptionsQuery,
@@ -27,6 +28,7 @@ import {
   queryPinsMax,
   statedSizes
 } from './endpoints.ts'
+import { pollCopies } from './local-polls.ts'
 import { ExceptionPacker } from './packed-exceptions.ts'
 import type { Sizes } from './sizes.ts'
 
@@ -55,42 +57,10 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
     return pin && holds(rpc.self, pin) ? pin : null
   }
 
-  copyStatus.serve(rpc, async ({ cid, version, known, waitMs, ignoresProgress }, { signal }) => {
-    const read = async () => {
-      if (version === 0) return tracker.status(cid, null)
-      const pin = await pinset.get(cid)
-      if (pin === undefined || pin.version < version) return 'not_applied'
-      if (!holds(rpc.self, pin)) return tracker.status(cid, null)
-      // A long poll waits for a new pin, which Kubo's answer to `pin/add` has just confirmed. Asking again would only add latency.
-      return waitMs === 0 ? tracker.confirmed(pin, { signal }) : tracker.status(cid, pin)
-    }
-    let isOver = waitMs === 0
-    let woken = Promise.withResolvers<void>()
-    const wake = () => woken.resolve()
-    const end = () => {
-      isOver = true
-      wake()
-    }
-    using _timer = isOver ? null : clock.every(waitMs, end)
-    signal.addEventListener('abort', wake)
-    try {
-      for (;;) {
-        signal.throwIfAborted()
-        // Subscribe before reading the status, so that no change in between is missed.
-        woken = Promise.withResolvers<void>()
-        using _tracked = tracker.prioritize(cid, wake, { wantsProgress: !ignoresProgress, isBrief: waitMs === 0 })
-        using _agreed = pinset.watch(cid, wake)
-        const status = await read()
-        const now = status === 'not_applied' ? notStarted : fingerprint(status)
-        // Kubo reports progress just before each result. To answer with that would cost the caller another round trip.
-        const isOnlyProgress = ignoresProgress && now.startsWith(notStarted) && known.startsWith(notStarted)
-        if (isOver || (known !== now && !isOnlyProgress)) return status
-        await woken.promise
-      }
-    } finally {
-      signal.removeEventListener('abort', wake)
-    }
-  })
+  copyStatus.serve(rpc, async (query, { signal }) => (await pollCopies(parts, [query], query, signal))[0] ?? 'not_applied')
+  copyStatuses.serve(rpc, ({ pins, waitMs }, { signal }) =>
+    pollCopies(parts, pins, { known: notStarted, waitMs, ignoresProgress: true }, signal)
+  )
 
   listExceptions.serve(rpc, async (query): Promise<Exceptions> => {
     const [applied, { kuboError }] = [parts.applied(), tracker]

@@ -26,6 +26,8 @@ export interface StatusParts {
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer has no state */
   readonly requireState: () => void
+  /** See `PinSets.extend`. */
+  readonly extendSet?: (cid: Cid) => Disposable | undefined
 }
 
 /** The members and the statuses that one request is about. */
@@ -100,6 +102,7 @@ export class PinStatuses {
   /** The copy of this peer, once its unpin has ended or `waitMs` is over. */
   async #removedCopy(cid: Cid, waitMs: number, { signal }: Abortable): Promise<Copy> {
     const { self, view, clock } = this.#parts
+    using _set = waitMs > 0 ? this.#parts.extendSet?.(cid) : undefined
     const endMs = clock.monotonicMs() + waitMs
     let copy = await view.copy(self, { cid, version: 0 }, { signal })
     while (copy.status === 'unpin_queued' || copy.status === 'unpinning') {

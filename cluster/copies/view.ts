@@ -11,7 +11,7 @@ import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Caller } from '../net/endpoint.ts'
 import { holds } from '../placement/allocator.ts'
 import type { CidPage } from './cid-pages.ts'
-import { type Copy, plainCopy } from './copy.ts'
+import { type Copy, notStarted, plainCopy } from './copy.ts'
 import {
   type Changes,
   confirmManual,
@@ -27,6 +27,14 @@ import {
 } from './endpoints.ts'
 import type { KnownPeer } from './enough-copies.ts'
 import { type ExceptionDetail, unpacked } from './packed-exceptions.ts'
+import { SharedPolls } from './shared-polls.ts'
+
+interface CopiesViewParts {
+  readonly rpc: Caller
+  readonly clock: Clock
+  /** Only near members get shared polls. A pin that misses the shared answer needs another round trip. */
+  readonly isNear?: (peer: PeerId) => boolean
+}
 
 /** The exceptions of several peers, for one list or count. */
 export interface Snapshot {
@@ -54,18 +62,29 @@ export const listedMax = { ofPeer: 100_000, ofAll: 600_000 } as const
 export class CopiesView {
   readonly #rpc: Caller
   readonly #clock: Clock
+  readonly #isNear: (peer: PeerId) => boolean
+  readonly #polls: SharedPolls
 
-  constructor({ rpc, clock }: { readonly rpc: Caller; readonly clock: Clock }) {
+  constructor({ rpc, clock, isNear = () => false }: CopiesViewParts) {
     this.#rpc = rpc
     this.#clock = clock
+    this.#isNear = isNear
+    this.#polls = new SharedPolls(rpc)
   }
 
   /** The copy of one pin on `peer`, which asks its Kubo unless this is a long poll. */
   async copy(peer: PeerId, { cid, version }: Pick<Pin, 'cid' | 'version'>, options: PollOptions = {}): Promise<Copy> {
     const { known = '', waitMs = 0, ignoresProgress = false, signal } = options
-    const fallback = (error: unknown) => plainCopy('cluster_error', this.#clock.wallMs(), messageOf(error))
-    const copy = await copyStatus.callOr(this.#rpc, peer, { cid, version, known, waitMs, ignoresProgress }, { signal, fallback })
-    return copy === 'not_applied' ? plainCopy('pin_queued', this.#clock.wallMs()) : copy
+    const isShared = ignoresProgress && known === notStarted && peer !== this.#rpc.self && this.#isNear(peer)
+    try {
+      const copy = await (isShared
+        ? this.#polls.poll({ peer, cid, version, waitMs }, { signal })
+        : copyStatus.call(this.#rpc, peer, { cid, version, known, waitMs, ignoresProgress }, { signal }))
+      return copy === 'not_applied' ? plainCopy('pin_queued', this.#clock.wallMs()) : copy
+    } catch (error) {
+      signal?.throwIfAborted()
+      return plainCopy('cluster_error', this.#clock.wallMs(), messageOf(error))
+    }
   }
 
   /** Those of `cids` that are manual pins on `peer`. @throws ClusterError if it does not answer */

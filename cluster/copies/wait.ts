@@ -48,6 +48,8 @@ export interface WaitParts {
     ): Promise<boolean>
   }
   readonly renewals: Pick<Renewals, 'earlierHolders'>
+  /** See `PinSets.extend`. */
+  readonly extendSet?: (cid: Cid) => Disposable | undefined
 }
 
 export interface WaitOptions extends FollowOptions {
@@ -72,6 +74,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   const until = copyLevelOf(options)
   const { isBlind: ignoresProgress = false, signal } = options
   requireState()
+  using _set = parts.extendSet?.(cid)
   using limit = new AbortScope([signal])
   const copies = new Map<PeerId, Copy>()
   /** The holders that were seen without their copies. */

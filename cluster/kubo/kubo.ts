@@ -24,6 +24,7 @@ import { CollectionWatchdog } from './collection-watchdog.ts'
 import { CopyChecker } from './copy-checker.ts'
 import { type Damage, notProvided, unreadableCopy } from './copy-errors.ts'
 import { DagDifferences } from './dag-differences.ts'
+import { Denylist } from './denylist.ts'
 import { readGoroutines } from './goroutines.ts'
 import { KuboNames } from './kubo-names.ts'
 import { type KuboPin, type NamedPin, nameInKubo } from './kubo-pin.ts'
@@ -31,6 +32,7 @@ import { LocalBlocks, linksIn } from './local-blocks.ts'
 import { PinLock } from './pin-lock.ts'
 import { Providing } from './providing.ts'
 import { SharedLookups } from './shared-lookups.ts'
+import { SharedUnpins } from './shared-unpins.ts'
 import { StallTimeout } from './stall-timeout.ts'
 import { Swarm } from './swarm.ts'
 import { badResponse, hasStalled, KuboError, Transport, type TransportSettings } from './transport.ts'
@@ -129,6 +131,7 @@ const listTooLong = new Error('the list is too long')
 export class Kubo implements AsyncDisposable {
   readonly bitswap: Bitswap
   readonly blocks: Blocks
+  readonly denylist: Denylist
   readonly batches: BlockBatches
   readonly localBlocks: LocalBlocks
   readonly replacer: BlockReplacer = new BlockReplacer(this)
@@ -145,6 +148,11 @@ export class Kubo implements AsyncDisposable {
     nameOf: (cid, options) => this.nameOf({ cid, mode: 'recursive' }, options),
     namesOf: cids => this.#namesOf(cids)
   })
+  readonly #sharedUnpins = new SharedUnpins({
+    unpinOne: (cid, options) => this.#unpinOne(cid, options),
+    unpinAll: (cids, options) => this.#unpinAll(cids, options),
+    clock: systemClock
+  })
   readonly #pinRequests = { asked: 0, failed: 0 }
   #unpins = 0
   #version: { readonly value: string | null; readonly readMs: number } | undefined
@@ -154,6 +162,7 @@ export class Kubo implements AsyncDisposable {
     this.#transport = new Transport(settings)
     this.bitswap = new Bitswap(this.#transport, gate)
     this.blocks = new Blocks(this.#transport)
+    this.denylist = new Denylist({ transport: this.#transport, blocks: this.blocks })
     this.batches = new BlockBatches(this.#transport, gate, options => this.#mayCrash(options))
     this.localBlocks = new LocalBlocks(this.#transport)
     this.differences = new DagDifferences(this, settings.pinTimeoutMs)
@@ -172,7 +181,7 @@ export class Kubo implements AsyncDisposable {
     return { ...this.#pinRequests }
   }
 
-  /** The pins that this client has removed. */
+  /** The pins that this client has removed, or a few more. */
   get unpins(): number {
     return this.#unpins
   }
@@ -245,13 +254,27 @@ export class Kubo implements AsyncDisposable {
   }
 
   /** Removes a pin from Kubo. Succeeds if there is none. */
-  async unpin(cid: Cid, { signal }: Abortable = {}): Promise<void> {
-    const { unpinTimeoutMs: idleMs } = this.#settings
+  unpin(cid: Cid, { signal }: Abortable = {}): Promise<void> {
+    return this.#sharedUnpins.unpin(cid, { signal })
+  }
+
+  async #unpinOne(cid: Cid, options: Abortable): Promise<void> {
     try {
-      await this.#transport.call({ path: `pin/rm?arg=${cid}`, signal, idleMs, shouldKeepWaiting: () => this.isHoldingPins() })
-      this.#unpins++
+      await this.#unpinAll([cid], options)
     } catch (error) {
       if (!hasMessage(error, /not pinned( or pinned indirectly)?$/)) throw error
+    }
+  }
+
+  async #unpinAll(cids: readonly Cid[], { signal }: Abortable): Promise<void> {
+    const { unpinTimeoutMs: idleMs } = this.#settings
+    const path = `pin/rm?${cids.map(cid => `arg=${cid}`).join('&')}`
+    try {
+      await this.#transport.call({ path, signal, idleMs, shouldKeepWaiting: () => this.isHoldingPins() })
+      this.#unpins++
+    } finally {
+      // A call that fails may have removed all but the last, and too low a count would hide garbage.
+      this.#unpins += cids.length - 1
     }
   }
 

@@ -3,6 +3,7 @@
  * that Kubo probably has. A call begins after each of its lookups, and a lone lookup waits for no other.
  */
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { afterMicrotasks } from '../../src/runtime/shared-step.ts'
 import type { Cid } from '../../src/types.ts'
 
 export interface SharedLookupsParts {
@@ -12,6 +13,12 @@ export interface SharedLookupsParts {
   readonly namesOf: (cids: readonly Cid[]) => Promise<ReadonlyMap<string, string>>
 }
 
+interface Lookup extends Abortable {
+  readonly cid: Cid
+  /** `undefined` tells it that it needs a call of its own. */
+  readonly resolve: (name: string | undefined | Promise<string | null>) => void
+}
+
 /** With a single call, one broken connection would hold up all lookups. */
 const callsMax = 2
 /** The URL stays below the 8 KiB that reverse proxies allow. */
@@ -19,8 +26,7 @@ const cidsMax = 64
 
 export class SharedLookups {
   readonly #parts: SharedLookupsParts
-  /** `undefined` tells a lookup that it needs a call of its own. */
-  readonly #waiting: { readonly cid: Cid; readonly resolve: (name: string | undefined) => void }[] = []
+  readonly #waiting: Lookup[] = []
   #calls = 0
 
   constructor(parts: SharedLookupsParts) {
@@ -28,26 +34,29 @@ export class SharedLookups {
   }
 
   async nameOf(cid: Cid, { signal }: Abortable): Promise<string | null> {
-    if (this.#calls < callsMax) return this.#counted(this.#parts.nameOf(cid, { signal }))
-    const { promise, resolve } = Promise.withResolvers<string | undefined>()
-    this.#waiting.push({ cid, resolve })
-    return (await unlessAborted(promise, signal)) ?? this.#parts.nameOf(cid, { signal })
+    const { promise, resolve } = Promise.withResolvers<string | null | undefined>()
+    if (this.#waiting.push({ cid, signal, resolve }) === 1) afterMicrotasks(() => this.#startCalls())
+    const name = await unlessAborted(promise, signal)
+    return name === undefined ? this.#parts.nameOf(cid, { signal }) : name
   }
 
-  async #counted<Result>(call: Promise<Result>): Promise<Result> {
+  #startCalls(): void {
+    while (this.#waiting.length > 0 && this.#calls < callsMax) void this.#lookUp(this.#waiting.splice(0, cidsMax))
+  }
+
+  /** Never rejects: after a failure of a shared call, each lookup gets the answer or the error of its own. */
+  async #lookUp(lookups: readonly Lookup[]): Promise<void> {
     this.#calls++
-    try {
-      return await call
-    } finally {
-      this.#calls--
-      if (this.#waiting.length > 0) void this.#lookUpWaiting()
+    const [only, another] = lookups
+    if (only && !another) {
+      const name = this.#parts.nameOf(only.cid, { signal: only.signal })
+      only.resolve(name)
+      await name.catch(() => {})
+    } else {
+      const names = await this.#parts.namesOf(lookups.map(({ cid }) => cid)).catch(() => undefined)
+      for (const { cid, resolve } of lookups) resolve(names?.get(cid))
     }
-  }
-
-  /** Never rejects: after a failure, each lookup gets the answer or the error of its own call. */
-  async #lookUpWaiting(): Promise<void> {
-    const lookups = this.#waiting.splice(0, cidsMax)
-    const names = await this.#counted(this.#parts.namesOf(lookups.map(({ cid }) => cid))).catch(() => undefined)
-    for (const { cid, resolve } of lookups) resolve(names?.get(cid))
+    this.#calls--
+    this.#startCalls()
   }
 }

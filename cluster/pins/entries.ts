@@ -7,29 +7,57 @@ import { type SingleChange, usesTrash } from '../state/operations.ts'
 export const entryMax = 124
 const entryBytesMax = 192 << 10
 
-/** Parts that are small enough for one entry. @param options.rowsMax the rows that one entry may write */
-export function* inEntries<T extends { readonly operation: SingleChange; readonly before: Pin | undefined }>(
+interface SizedChange {
+  readonly operation: SingleChange
+  readonly before: Pin | undefined
+}
+
+/** What an entry holds so far. */
+export class EntrySize {
+  readonly #rowsMax: number
+  #size = { changes: 0, bytes: 0, rows: 0 }
+
+  /** @param limits.rowsMax the rows that one entry may write */
+  constructor({ rowsMax = Number.POSITIVE_INFINITY }: { readonly rowsMax?: number }) {
+    this.#rowsMax = rowsMax
+  }
+
+  hasRoomFor(added: readonly SizedChange[]): boolean {
+    const { changes, bytes, rows } = this.#with(added)
+    return changes <= entryMax && bytes <= entryBytesMax && rows <= this.#rowsMax
+  }
+
+  add(added: readonly SizedChange[]): void {
+    this.#size = this.#with(added)
+  }
+
+  #with(added: readonly SizedChange[]): { changes: number; bytes: number; rows: number } {
+    let { bytes, rows } = this.#size
+    for (const { operation, before } of added) {
+      if (operation.type === 'pin') bytes += approximateBytes(operation.pin)
+      // The row of the trash has at most the whole pin.
+      if (before && operation.removal) bytes += approximateBytes(before)
+      rows += usesTrash(operation) ? 2 : 1
+    }
+    return { changes: this.#size.changes + added.length, bytes, rows }
+  }
+}
+
+/** Parts that are small enough for one entry. */
+export function* inEntries<T extends SizedChange>(
   prepared: readonly T[],
-  { rowsMax = Number.POSITIVE_INFINITY }: { readonly rowsMax?: number } = {}
+  limits: { readonly rowsMax?: number } = {}
 ): Iterable<readonly T[]> {
   let entry: T[] = []
-  let bytes = 0
-  let rows = 0
+  let size = new EntrySize(limits)
   for (const one of prepared) {
-    const { operation, before } = one
-    // The row of the trash has at most the whole pin.
-    const size =
-      (operation.type === 'pin' ? approximateBytes(operation.pin) : 0) + (before && operation.removal ? approximateBytes(before) : 0)
-    const weight = usesTrash(operation) ? 2 : 1
-    if (entry.length > 0 && (bytes + size > entryBytesMax || entry.length === entryMax || rows + weight > rowsMax)) {
+    if (entry.length > 0 && !size.hasRoomFor([one])) {
       yield entry
       entry = []
-      bytes = 0
-      rows = 0
+      size = new EntrySize(limits)
     }
     entry.push(one)
-    bytes += size
-    rows += weight
+    size.add([one])
   }
   if (entry.length > 0) yield entry
 }

@@ -3,13 +3,14 @@ import type { Scoped } from '../../src/api/call-options.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Turn } from '../../src/runtime/turn.ts'
 import type { Pin } from '../../src/types.ts'
-import type { OperationResult, PinOperation, SingleChange } from '../state/operations.ts'
+import type { SingleChange } from '../state/operations.ts'
 import type { Quota } from '../state/tables/tokens.ts'
 import { entryMax, inEntries, isFull } from './entries.ts'
 import type { Addition, PinHooks } from './pin-hooks.ts'
+import type { SharedEntries } from './shared-entries.ts'
 
 export interface OrderedEntryParts {
-  readonly agree: (operation: PinOperation, options: Abortable) => Promise<{ readonly index: number; readonly result: OperationResult }>
+  readonly entries: Pick<SharedEntries, 'agree'>
   readonly readBarrier: (options: Abortable) => Promise<void>
   readonly hooks: () => Pick<PinHooks, 'quotas'>
   /** Rows that one entry may write. */
@@ -93,26 +94,18 @@ async function agreeWithinQuota<Answer>(
 }
 
 async function propose<Answer>(
-  { agree }: OrderedEntryParts,
+  { entries }: OrderedEntryParts,
   entry: readonly Proposal<Answer>[],
   { call, quota }: { readonly call: Change<Answer>; readonly quota: Quota | undefined }
 ): Promise<readonly Outcome<Answer>[]> {
-  const operations = entry.map(({ operation }) => operation)
   // A pin that may be dropped can only be rolled back if its outcome is known.
   const isAbortable = call.isRemoval || (entry.length === 1 && call.turn?.isFirst !== false)
   if (!isAbortable) call.signal?.throwIfAborted()
-  const { index, result } = await agree(combined(operations, quota), { signal: isAbortable ? call.signal : undefined })
-  const statuses: readonly string[] = result.status === 'several' ? result.outcomes : [result.status]
-  const lastDone = statuses.lastIndexOf('done')
+  const proposal = { changes: entry, isRemoval: call.isRemoval, quota }
+  const { index, areDone } = await entries.agree(proposal, { signal: isAbortable ? call.signal : undefined })
+  const lastDone = areDone.lastIndexOf(true)
   return entry.map((decision, at) => {
-    const status = statuses[at] === 'done' ? 'done' : at < lastDone ? 'overtaken' : 'conflict'
+    const status = areDone[at] ? 'done' : at < lastDone ? 'overtaken' : 'conflict'
     return { status, decision, index }
   })
-}
-
-/** A single change lets its holders look it up in Kubo while it is being agreed. */
-function combined(operations: readonly SingleChange[], quota: Quota | undefined): PinOperation {
-  const [only, another] = operations
-  if (only === undefined || another !== undefined) return { type: 'several', operations, call: null, ...(quota && { quota }) }
-  return only.type === 'pin' && quota ? { ...only, quota } : only
 }

@@ -55,6 +55,9 @@ import {
   unpinned,
   unredactedShareOf
 } from './request-edits.ts'
+import { PinSets } from './sets.ts'
+import { SharedEntries } from './shared-entries.ts'
+import { pinUpload, type UploadCall, type UploadParts, type Uploads } from './upload.ts'
 
 export interface PinsParts {
   readonly self: PeerId
@@ -70,16 +73,9 @@ export interface PinsParts {
   /** See `CompleteHolders.of`. */
   readonly completeHolders: (pin: Pin) => Promise<readonly PeerId[]>
   readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
-  readonly uploads: {
-    /** See `unchecked-uploads.ts`. */
-    completeUnchecked(cid: Cid, options: { readonly isOfCustomer: boolean } & Abortable): Promise<void>
-    /** See `Arrivals.noteUpload`. */
-    noteArrival(pin: Pin): Promise<void>
-    /** The members that have received blocks of an upload while it arrived. */
-    receiversOf(cid: Cid): readonly PeerId[]
-    /** See `SmallUploads.offer`. */
-    offer(pin: Pin, before: Pin | undefined): void
-  }
+  readonly uploads: Uploads
+  /** See `sets.ts`. Without it, no set waits for another. */
+  readonly areMembersNear?: () => boolean
   /** Cluster time: the wall-clock time that a majority of the voters has reached. `null` if it is unknown. */
   readonly agreedTimeMs: () => number | null
   readonly time: DeadlineTime
@@ -114,9 +110,11 @@ const sharedAttemptsMax = 2_000
 const expiredMax = 200
 
 export class Pins {
+  readonly sets: PinSets
   readonly #parts: PinsParts
   readonly #settings: PinsSettings
   readonly #entryParts: OrderedEntryParts
+  readonly #uploadParts: UploadParts
   /** After a conflict, changes of one pin through this peer wait for each other, because all but one would be conflicts again. */
   readonly #locks = new Mutexes<Cid>()
   /** What an operation without a row in the trash removes, for the event that follows once it is agreed. */
@@ -127,8 +125,10 @@ export class Pins {
   constructor(parts: PinsParts, settings: PinsSettings) {
     this.#parts = parts
     this.#settings = settings
+    this.sets = new PinSets({ clock: parts.clock, areMembersNear: parts.areMembersNear ?? (() => false) })
+    this.#uploadParts = { ...parts, sets: this.sets, pin: (cid, call) => this.#pin(cid, call) }
     this.#entryParts = {
-      agree: (operation, options) => this.agree(operation, options),
+      entries: new SharedEntries({ agree: (operation, options) => this.agree(operation, options), rowsMax: parts.rowsMax }),
       readBarrier: options => parts.consensus.readBarrier(options),
       hooks: parts.hooks,
       rowsMax: parts.rowsMax
@@ -137,39 +137,19 @@ export class Pins {
 
   async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
     const cid = await this.#resolve(target, options)
-    const { tracker, uploads } = this.#parts
-    tracker.skipProvide(cid, options.isQuiet ?? false)
-    if (!options.isUploaded) return this.#pin(cid, options)
-    const { turn } = options
-    const retained = tracker.retain(cid)
-    const settle = async () => {
-      retained[Symbol.dispose]()
-      // Other peers may have to hold the pin, or none: then this peer removes its copy.
-      await tracker.reconcile(cid)
-    }
-    try {
-      const isPinned = await tracker.adopt(cid, options.name, options.uploadBegan)
-      // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
-      if (!isPinned && options.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: options.name ?? '' }, options)
-      if (options.isUnchecked) await uploads.completeUnchecked(cid, { isOfCustomer: options.scope !== undefined, signal: options.signal })
-      const pin = await this.#pin(cid, options)
-      await uploads.noteArrival(pin)
-      if (options.scope && pin.replaced) await this.#parts.hooks().quotas.repeated(options.scope, cid)
-      return pin
-    } finally {
-      // While an earlier root of the call may fail, this one may be rolled back, so Kubo has to keep its pin.
-      if (turn?.isFirst === false) turn.defer(settle)
-      else await settle()
-    }
+    this.#parts.tracker.skipProvide(cid, options.isQuiet ?? false)
+    return options.isUploaded ? pinUpload(this.#uploadParts, cid, options) : this.#pin(cid, options)
   }
 
-  async #pin(cid: Cid, call: PinCall): Promise<AgreedPin> {
+  async #pin(cid: Cid, call: UploadCall): Promise<AgreedPin> {
     const { scope, signal, turn } = call
     this.#parts.requireState()
     if (call.expireInMs !== undefined || call.expireAt) await this.#parts.time.awaitClocks({ signal })
     // The size is looked up once for all attempts, because Kubo may take seconds.
     const size = scope === undefined || call.version === -1 ? null : await this.#sizeOf(cid, call)
-    return this.#change<AgreedPin>(cid, { scope, signal, turn, isRemoval: false }, async before => {
+    // An upload has its set already.
+    using _set = call.isUploaded ? undefined : await this.sets.join('pins', cid)
+    return await this.#change<AgreedPin>(cid, { scope, signal, turn, isRemoval: false }, async before => {
       const prepared = await this.#preparePin(cid, call, { before, size })
       const { operation } = prepared
       const answer = (version: number) => {
@@ -178,7 +158,7 @@ export class Pins {
         const seen = this.#seen(pin, call) ?? (scope && shareOf(pin, scope.prefix, 0, this.#parts.isUnder))
         return { ...(seen ?? pin), replaced: (before && this.#seenAsReplaced(before, call)) ?? null }
       }
-      const onChecked = () => call.isUploaded && operation.type === 'pin' && this.#parts.uploads.offer(operation.pin, before)
+      const onChecked = () => operation.type === 'pin' && call.onChecked?.(operation.pin, before)
       return { ...prepared, answer, onChecked }
     })
   }
@@ -212,13 +192,14 @@ export class Pins {
 
   async unpin(target: Cid | IpfsPath, call: UnpinCall = {}): Promise<Pin> {
     const cid = await this.#resolve(target, call)
+    using _set = await this.sets.join('unpins', cid, { isBrief: true })
     try {
       return await this.#unpin(cid, call)
     } catch (error) {
       if (!isFault(error, 'not_pinned')) throw error
       // This peer may lag behind the one that has acknowledged the pin, and clients take "not pinned" for success.
       await this.#parts.consensus.readBarrier({ signal: call.signal })
-      return this.#unpin(cid, call)
+      return await this.#unpin(cid, call)
     }
   }
 
@@ -476,7 +457,7 @@ export class Pins {
 
   async #preparePin(
     cid: Cid,
-    call: PinCall & OfOwner,
+    call: UploadCall & OfOwner,
     { before, size }: { before: Pin | undefined; size: number | null }
   ): Promise<Prepared> {
     const { pinUpdate, scope, service, rollBackTo } = call
@@ -515,7 +496,7 @@ export class Pins {
     return previous && inheritedChoice(previous, request, this.#parts.prefixOf)
   }
 
-  #compose(cid: Cid, call: PinCall & OfOwner, { edit, before, source, inherited, complete }: Composition): Pin {
+  #compose(cid: Cid, call: UploadCall & OfOwner, { edit, before, source, inherited, complete }: Composition): Pin {
     // The link keeps the copies of the old version, so it is set whoever else has pinned the CID, and outlasts a repeated pin.
     const pinUpdate = call.replaces ?? call.pinUpdate ?? before?.pinUpdate ?? null
     const given = call.userAllocations ?? []
@@ -534,7 +515,7 @@ export class Pins {
     if (min === -1) return pin
     const candidates = this.#parts.candidates()
     const holders = allocate({
-      cid,
+      cid: call.placedBy ?? cid,
       // A call does not fail because another owner asks for more copies than are possible now. The leader adds holders later.
       replicationMin: edit.replicationMin,
       replicationMax: max,

@@ -1,6 +1,6 @@
 /**
- * Sends the blocks of a small upload to its holders while its pin is being agreed. By Bitswap they would set out only after that, and take
- * two more round trips, behind whatever large pins are being copied.
+ * Sends the blocks of small uploads to their holders while their pins are being agreed, in one offer for each holder of a set. By Bitswap
+ * they would set out only after that, and take two more round trips, behind whatever large pins are being copied.
  *
  * This is only a hint. Nothing waits for it, its answer counts for nothing, and each holder proves its copy with `pin/add` as always.
  */
@@ -10,8 +10,10 @@ import type { Block } from '../../src/blocks/types.ts'
 import { messageOf } from '../../src/errors.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Recent } from '../../src/runtime/recent.ts'
+import { afterMicrotasks } from '../../src/runtime/shared-step.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { KuboBlocks } from '../content/kubo-blocks.ts'
+import type { KuboBlocks, OfferedContent } from '../content/kubo-blocks.ts'
 import type { BlockBatches } from '../kubo/block-batches.ts'
 import { type Candidate, canTake, holds } from '../placement/allocator.ts'
 
@@ -26,62 +28,122 @@ export interface SmallUploadsParts {
   readonly log: Log
 }
 
+interface Upload {
+  readonly pin: Pin
+  readonly before: Pin | undefined
+}
+
+interface ReservedRoot {
+  readonly root: Cid
+  readonly bytes: number
+}
+
+type Readings = ReadonlyMap<Cid, Promise<OfferedContent | undefined>>
+
 /** More would not arrive within the time of the agreement on a slow link, and Bitswap would send it a second time. */
 const small = { bytesMax: 256 << 10, blocksMax: 16 } as const
-/** Offers to one member at a time. Further uploads are copied by Bitswap, so a member that hangs holds little memory here. */
-const offersMax = 8
+/** Bytes on their way to one member. Further uploads are copied by Bitswap, so a member that hangs holds little memory here. */
+const offeredBytesMax = 2 << 20
 /** By this time Bitswap has brought the blocks. */
 const offerMs = 10_000
+const pageBytes = 4_096
+/** Half of this is more than an upload can be ahead of Kubo's answer. */
+const expectedBytesMax = 32 << 20
 
 export class SmallUploads {
   readonly #parts: SmallUploadsParts
-  readonly #offers = new Map<PeerId, number>()
+  readonly #offeredBytes = new Map<PeerId, number>()
+  readonly #expected = new Recent<Cid, Block>(expectedBytesMax / pageBytes)
+  readonly #waiting: Upload[] = []
 
   constructor(parts: SmallUploadsParts) {
     this.#parts = parts
   }
 
+  /** See `UploadApi.expectRoot`. */
+  expectRoot(block: Block): void {
+    this.#expected.set(block.cid, block, Math.ceil(block.bytes.length / pageBytes))
+  }
+
+  /** Whether the content is known to be one small block. */
+  isSmall(root: Cid): boolean {
+    return this.#expected.get(blockCid(root)) !== undefined
+  }
+
   /** Call it once all checks of the pin have passed, right before it is proposed. Returns at once. */
   offer(pin: Pin, before: Pin | undefined): void {
-    const { self, candidates, takesOffers, tasks, log } = this.#parts
-    const isNewHolder = (id: PeerId): boolean => id !== self && holds(id, pin) && !(before && holds(id, before))
-    const hasRoom = (id: PeerId): boolean => (this.#offers.get(id) ?? 0) < offersMax
-    const able = candidates().filter(canTake)
-    const receivers = able.map(({ id }) => id).filter(id => isNewHolder(id) && takesOffers(id) && hasRoom(id))
-    if (receivers.length === 0 || pin.mode !== 'recursive') return
-    for (const id of receivers) this.#count(id, 1)
-    tasks.run('small upload', async stop => {
+    if (pin.mode === 'recursive' && this.#waiting.push({ pin, before }) === 1)
+      afterMicrotasks(() => this.#offerAll(this.#waiting.splice(0)))
+  }
+
+  #offerAll(uploads: readonly Upload[]): void {
+    const { self, candidates, takesOffers, tasks } = this.#parts
+    const able = candidates().filter(candidate => candidate.id !== self && canTake(candidate) && takesOffers(candidate.id))
+    const rootsFor = (peer: PeerId): readonly Cid[] =>
+      uploads.flatMap(({ pin, before }) => (holds(peer, pin) && !(before && holds(peer, before)) ? pin.cid : []))
+    const offers = able.map(({ id }) => ({ peer: id, roots: this.#withinLimit(id, rootsFor(id)) })).filter(({ roots }) => roots.length > 0)
+    if (offers.length === 0) return
+    tasks.run('small uploads', async stop => {
       using limit = new AbortScope([stop], { ms: offerMs })
-      const reading = this.#read(pin.cid, limit)
-      const send = (peer: PeerId) =>
-        reading
-          .then(blocks => blocks && this.#parts.kubos.offer(peer, { root: pin.cid, blocks }, limit))
-          .catch(error => log.debug({ cid: pin.cid, peer, reason: messageOf(error) }, 'blocks of a small upload not sent'))
-          .finally(() => this.#count(peer, -1))
-      await Promise.all(receivers.map(send))
+      const roots = new Set(offers.flatMap(({ roots }) => roots.map(({ root }) => root)))
+      const contents = new Map(roots.values().map(root => [root, this.#read(root, limit)] as const))
+      await Promise.all(offers.map(({ peer, roots }) => this.#send(peer, roots, contents, limit)))
     })
   }
 
-  #count(peer: PeerId, change: 1 | -1): void {
-    const count = (this.#offers.get(peer) ?? 0) + change
-    if (count === 0) this.#offers.delete(peer)
-    else this.#offers.set(peer, count)
+  /** Reserves the most that each root can take, and leaves out those that do not fit. */
+  #withinLimit(peer: PeerId, roots: readonly Cid[]): readonly ReservedRoot[] {
+    return roots.flatMap(root => {
+      const bytes = Math.max(pageBytes, this.#expected.get(blockCid(root))?.bytes.length ?? small.bytesMax)
+      if ((this.#offeredBytes.get(peer) ?? 0) + bytes > offeredBytesMax) return []
+      this.#count(peer, bytes)
+      return { root, bytes }
+    })
   }
 
-  /** @returns the blocks, the root first; `undefined` if the content is not small, or not all here */
-  async #read(root: Cid, options: Abortable): Promise<readonly Block[] | undefined> {
+  /** Never rejects. */
+  async #send(
+    peer: PeerId,
+    roots: readonly ReservedRoot[],
+    reading: Readings,
+    { signal }: { readonly signal: AbortSignal }
+  ): Promise<void> {
+    try {
+      const contents = (await Promise.all(roots.map(({ root }) => reading.get(root)))).filter(content => content !== undefined)
+      if (contents.length > 0) await this.#parts.kubos.offer(peer, contents, { signal })
+    } catch (error) {
+      this.#parts.log.debug({ cid: roots[0]?.root, peer, reason: messageOf(error) }, 'blocks of small uploads not sent')
+    } finally {
+      for (const { bytes } of roots) this.#count(peer, -bytes)
+    }
+  }
+
+  #count(peer: PeerId, bytes: number): void {
+    const sum = (this.#offeredBytes.get(peer) ?? 0) + bytes
+    if (sum === 0) this.#offeredBytes.delete(peer)
+    else this.#offeredBytes.set(peer, sum)
+  }
+
+  /** Never rejects. @returns `undefined` if the content is not small, or not all here */
+  async #read(root: Cid, options: Abortable): Promise<OfferedContent | undefined> {
     if (inlineBytes(root) !== undefined) return undefined
     const cids = new Set([blockCid(root)])
     const blocks: Block[] = []
     let bytes = 0
-    for (const cid of cids) {
-      const block = await this.#parts.batches.get(cid, options)
-      if ('fault' in block) return undefined
-      blocks.push(block)
-      bytes += block.bytes.length
-      for (const link of linksOf(block)) if (inlineBytes(link) === undefined) cids.add(link)
-      if (bytes > small.bytesMax || cids.size > small.blocksMax) return undefined
+    try {
+      for (const cid of cids) {
+        const block = this.#expected.get(cid) ?? (await this.#parts.batches.get(cid, options))
+        this.#expected.delete(cid)
+        if ('fault' in block) return undefined
+        blocks.push(block)
+        bytes += block.bytes.length
+        for (const link of linksOf(block)) if (inlineBytes(link) === undefined) cids.add(link)
+        if (bytes > small.bytesMax || cids.size > small.blocksMax) return undefined
+      }
+    } catch (error) {
+      this.#parts.log.debug({ cid: root, reason: messageOf(error) }, 'blocks of a small upload not read')
+      return undefined
     }
-    return blocks
+    return { root, blocks }
   }
 }

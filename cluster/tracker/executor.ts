@@ -17,6 +17,7 @@ import type { OriginPeerings } from '../kubo/origin-peerings.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
 import { Announcements } from './announcements.ts'
 import { Lookups } from './lookups.ts'
+import { OfferedPins } from './offered-pins.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
 import type { PartialCopies } from './partial-copies.ts'
 import { abortGraceMs, PinBatches, type PinBatchesParts } from './pin-batches.ts'
@@ -115,6 +116,7 @@ const dialWaitMs = 2_000
 export class Executor {
   readonly lookups: Lookups
   readonly batches: PinBatches
+  readonly offered: OfferedPins
   /** CIDs that Kubo should not announce when it pins them. */
   readonly unannounced = new Recent<Cid, true>(1_000)
   /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. The next attempt removes the entry. */
@@ -122,16 +124,27 @@ export class Executor {
   readonly #parts: ExecutorParts
   readonly #settings: ExecutorSettings
   readonly #announcements: Announcements
-  /** Calls of {@link ensurePinned} under way, and those among them that are past their lookup and claim. */
+  /** Calls of {@link ensurePinned} under way, and the CIDs of those that are past their lookup and claim. */
   #begun = 0
-  #adding = 0
+  readonly #adding = new Set<Cid>()
 
   constructor(parts: ExecutorParts, settings: ExecutorSettings) {
     this.#parts = parts
     this.#settings = settings
     this.lookups = new Lookups(parts)
     this.batches = new PinBatches(parts)
+    this.offered = new OfferedPins(parts.clock)
     this.#announcements = new Announcements(parts.clock)
+  }
+
+  /** Whether a pin is about to join a batch. */
+  get isAnyPreparing(): boolean {
+    return this.#adding.size < this.#begun
+  }
+
+  /** Whether Kubo has been asked for the pin, or is about to be, whatever is offered from now on. */
+  isAdding(cid: Cid): boolean {
+    return this.#adding.has(cid)
   }
 
   /** @throws the error of Kubo, or the signal's reason */
@@ -241,17 +254,19 @@ export class Executor {
     const { signal, waiter, predecessor } = options
     const { kubo, queue, updates, clock } = this.#parts
     const pipelines = pin.mode === 'recursive' ? this.#parts.pipelines?.() : undefined
+    const isOffered = await this.offered.take(pin.cid, { signal })
     const announced = pipelines?.takeAnnounced(pin.cid)
-    this.#adding++
+    this.#adding.add(pin.cid)
     try {
       if (predecessor && (await updates.make(predecessor, pin, options))) return
       // A batch reports no progress.
       const needsProgress = this.#settings.needsProgress || waiter() === 'progress'
-      const isBatched = this.batches.accepts(pin) && !needsProgress && !options.isLikelyToStall && announced === undefined
+      const mayFetchLong = !isOffered && (options.isLikelyToStall || announced !== undefined)
+      const isBatched = this.batches.accepts(pin, { isOffered }) && !needsProgress && !mayFetchLong
       // The batch need not wait if a client does and no other pin is about to join, or if the queue can start no other.
       const isSaturated =
-        this.#adding - queue.count('stalled') - queue.count('lookup') - queue.count('long') >= this.#settings.concurrentPins
-      const isLast = isSaturated || (waiter() !== null && this.#adding === this.#begun)
+        this.#adding.size - queue.count('stalled') - queue.count('lookup') - queue.count('long') >= this.#settings.concurrentPins
+      const isLast = isSaturated || ((isOffered || waiter() !== null) && !this.isAnyPreparing)
       if (
         isBatched &&
         (await this.batches.join({ cid: pin.cid, name: pin.name, isQuiet: pin.isQuiet ?? false, signal, missingMs }, { isLast }))
@@ -263,10 +278,10 @@ export class Executor {
       const pinAdd = (call: FetchOptions) => this.#fetch(pin, { ...options, ...call })
       const hasPin = () => kubo.hasPin(pin, { signal })
       await this.batches.measure(() =>
-        pipelines ? fetchPipelined({ pipelines, pinAdd, hasPin, clock }, pin.cid, announced, options) : pinAdd(options)
+        pipelines && !isOffered ? fetchPipelined({ pipelines, pinAdd, hasPin, clock }, pin.cid, announced, options) : pinAdd(options)
       )
     } finally {
-      this.#adding--
+      this.#adding.delete(pin.cid)
     }
   }
 

@@ -31,6 +31,8 @@ export class Lookups {
   readonly #directPins: DirectPins
   /** The oldest first. A failed lookup is `null`. */
   readonly #early = new Map<Cid, Promise<LookupResult | null>>()
+  /** Recursive pins that an upload has just found, and that no operation can have removed since. */
+  readonly #uploaded = new Map<Cid, LookupResult>()
 
   constructor(parts: LookupsParts) {
     this.#parts = parts
@@ -48,6 +50,12 @@ export class Lookups {
   /** Call it if this peer has Kubo pin or unpin `cid` without calling {@link find} first. */
   invalidate(cid: Cid): void {
     this.#early.delete(cid)
+    this.#uploaded.delete(cid)
+  }
+
+  /** Lets the operation of an upload reuse its lookup. Call {@link invalidate} once an unpin may begin. */
+  noteUploaded(cid: Cid, { name, askedMs }: { readonly name: string; readonly askedMs: number }): void {
+    this.#uploaded.set(cid, { recursive: name, direct: null, askedMs, tookMs: 0 })
   }
 
   /**
@@ -55,10 +63,11 @@ export class Lookups {
    * @throws as `Kubo.nameOf`, or the signal's reason
    */
   async find(cid: Cid, { isLikely, signal }: LookupOptions): Promise<LookupResult> {
-    const early = this.#early.get(cid)
+    const [early, uploaded] = [this.#early.get(cid), this.#uploaded.get(cid)]
     this.invalidate(cid)
+    if (uploaded && this.#parts.clock.monotonicMs() - uploaded.askedMs <= lookupValidMs) return uploaded
     const result = early && (await unlessAborted(early, signal))
-    // A pin that was there may be about to be removed, so only a negative result is reused.
+    // A pin that was there may be about to be removed, so of an early lookup only a negative result is reused.
     const wasMissing = result && result.recursive === null && result.direct === null
     if (wasMissing && this.#parts.clock.monotonicMs() - result.askedMs <= lookupValidMs) return result
     return this.#ask(cid, { isLikely, signal })

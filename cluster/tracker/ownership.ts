@@ -2,6 +2,7 @@
  * Decides whose a pin is that Kubo got without an operation: by an upload, or to keep content from a garbage collection. Only pins that are
  * ours are ever removed. `tracker-api.ts` documents the methods.
  */
+import type { Clock } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import { nameInKubo } from '../kubo/kubo-pin.ts'
@@ -19,6 +20,7 @@ export interface OwnershipParts {
   readonly reconciler: Pick<Reconciler, 'review' | 'reconcile'>
   readonly records: Records
   readonly names: Pick<PinNames, 'ofUpload'>
+  readonly clock: Pick<Clock, 'monotonicMs'>
   /** Aborted when the tracker stops. */
   readonly signal: AbortSignal
 }
@@ -38,10 +40,13 @@ export class Ownership {
 
   async adopt(cid: Cid, requestedName = '', began = Number.POSITIVE_INFINITY): Promise<boolean> {
     // Kubo has made the pin already, so this write may share the batch of the next.
-    await this.#claim(cid, undefined, changes => this.#parts.records.writeLater(changes))
+    const isNew = await this.#claim(cid, undefined, changes => this.#parts.records.writeLater(changes))
+    const askedMs = this.#parts.clock.monotonicMs()
     // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the name is unknown.
     const name = await this.#parts.names.ofUpload(cid, { signal: this.#parts.signal }).catch(() => undefined)
     if (name === null) return false
+    // Without a record or an operation, no unpin of this peer can still be on its way to Kubo.
+    if (isNew && name !== undefined && this.isProtected(cid)) this.#parts.executor.lookups.noteUploaded(cid, { name, askedMs })
     // An upload renames a pin of the cluster, which would otherwise count as manual.
     const isRenamed = (known = '') =>
       name === undefined || (name !== '' && !isName(known, name) && nameInKubo(requestedName).endsWith(name))
@@ -77,10 +82,10 @@ export class Ownership {
   async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#parts.signal }: Abortable = {}): Promise<void> {
     const { isOurs = false, name: ownName } = (await this.#parts.records.get(cid)) ?? {}
     let isClaimed = false
-    const claim = () => {
+    const claim = async (): Promise<void> => {
       isClaimed = true
       const isHurried = this.#parts.scheduler.isNearlyIdle && this.#parts.scheduler.waiterOf(cid) !== null
-      return this.#claim(cid, nameInKubo(name), changes => this.#parts.records.write(changes, { isHurried }))
+      await this.#claim(cid, nameInKubo(name), changes => this.#parts.records.write(changes, { isHurried }))
     }
     try {
       using _protected = this.#protect(cid)
@@ -107,7 +112,12 @@ export class Ownership {
 
   #protect(cid: Cid): Disposable {
     this.#keeping.push(cid)
-    return { [Symbol.dispose]: () => void this.#keeping.splice(this.#keeping.indexOf(cid), 1) }
+    return {
+      [Symbol.dispose]: () => {
+        this.#keeping.splice(this.#keeping.indexOf(cid), 1)
+        if (!this.#parts.scheduler.operations.get(cid)?.pin) this.#parts.executor.lookups.invalidate(cid)
+      }
+    }
   }
 
   /** Has a running attempt begin anew, because it has decided by what was true before. It writes no record after this. */
@@ -129,14 +139,15 @@ export class Ownership {
     return { ...known, mode: pin.mode, name, isOurs: true, isPinned: true, generation: this.#parts.records.generation }
   }
 
-  /** Records that the pin of `cid` is ours, unless it was a manual pin before. */
-  async #claim(cid: Cid, name: string | undefined, write: (changes: readonly RecordChange[]) => Promise<void>): Promise<void> {
+  /** Records that the pin of `cid` is ours, unless it was a manual pin before. @returns whether the tracker knew nothing of it */
+  async #claim(cid: Cid, name: string | undefined, write: (changes: readonly RecordChange[]) => Promise<void>): Promise<boolean> {
     this.#parts.executor.lookups.invalidate(cid)
     const before = await this.#parts.records.get(cid)
-    if (isManualPin(before)) return
+    if (isManualPin(before)) return false
     // An operation is the only writer of its record.
-    if (this.#parts.scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: true } }) || before?.isPinned) return
+    if (this.#parts.scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: true } }) || before?.isPinned) return false
     const after = { ...this.#parts.executor.newRecord('recursive'), isOurs: true, isPinned: true, name }
     await write([{ cid, before, after }])
+    return before === undefined
   }
 }

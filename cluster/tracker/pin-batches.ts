@@ -1,10 +1,12 @@
 /**
  * Has Kubo pin several CIDs in one call, because a call costs as much as pinning blocks that are already there. Kubo pins them one after
- * the other, so one that must be fetched would delay the rest. Batches are therefore used only while single pins have been quick.
+ * the other, so one that must be fetched would delay the rest. Batches are therefore used only for content that a member has just
+ * offered, and while single pins have been quick.
  */
 import { nextBackoff } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import { afterMicrotasks } from '../../src/runtime/shared-step.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { NamedPin } from '../kubo/kubo-pin.ts'
@@ -68,17 +70,21 @@ export class PinBatches {
 
   /** Whether the last pins had little or nothing to fetch. */
   get arePinsQuick(): boolean {
-    return this.#quickInARow >= quickMin && this.#parts.clock.monotonicMs() >= this.#pause.untilMs
+    return this.#quickInARow >= quickMin && !this.#isPaused
+  }
+
+  get #isPaused(): boolean {
+    return this.#parts.clock.monotonicMs() < this.#pause.untilMs
   }
 
   /**
    * Whether `pin` may join a batch now. Call it once for each pin. Kubo gives all pins of a call one mode and one name, so a name that is
    * new is not worth a batch. A customer's pins without a name all have that of the prefix.
    */
-  accepts({ mode, name }: NamedPin): boolean {
+  accepts({ mode, name }: NamedPin, { isOffered = false } = {}): boolean {
     const isRepeated = name === '' || this.#names.get(name) === true
     this.#names.set(name, true)
-    return this.arePinsQuick && mode === 'recursive' && isRepeated
+    return (this.arePinsQuick || (isOffered && !this.#isPaused)) && mode === 'recursive' && isRepeated
   }
 
   /** Runs the call of a single pin, and notes whether it was quick. */
@@ -101,7 +107,7 @@ export class PinBatches {
   join(member: Omit<Member, 'settle'>, { isLast }: { readonly isLast: boolean }): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>()
     this.#pending.set(member.cid, { ...member, settle: resolve })
-    if (isLast || this.#pending.size >= batchMax) this.#flush()
+    if (isLast || this.#pending.size >= batchMax) afterMicrotasks(() => this.#flush())
     else if (!this.#isLingering) {
       this.#isLingering = true
       void this.#parts.clock.sleep(lingerMs).then(() => {
@@ -112,11 +118,14 @@ export class PinBatches {
     return promise
   }
 
-  /** A client begins to wait for `cid`: its batch is sent now or, since a batch shows no progress, the pin leaves it. */
-  prioritize(cid: Cid, { wantsProgress }: { readonly wantsProgress: boolean }): void {
+  /**
+   * A client begins to wait for `cid`: its batch is sent now or, since a batch shows no progress, the pin leaves it.
+   * @param options.isLast no other pin is about to join
+   */
+  prioritize(cid: Cid, { wantsProgress, isLast = true }: { readonly wantsProgress: boolean; readonly isLast?: boolean }): void {
     const member = this.#pending.get(cid)
     if (member === undefined) return
-    if (!wantsProgress) return this.#flush()
+    if (!wantsProgress) return isLast ? this.#flush() : undefined
     this.#pending.delete(cid)
     member.settle(false)
   }

@@ -116,6 +116,8 @@ export class Records {
   #unwritten = 0
   /** The same for all writes. */
   #writing = 0
+  /** No write has come since the last flush. */
+  #isFlushed = false
 
   constructor(store: Store) {
     this.#store = store
@@ -213,6 +215,7 @@ export class Records {
     }
     // Without `canWait`, reads see a write only once it has ended: an operation that begins before would write the old record back.
     const written = this.#store.write(changes.flatMap(writesOf), { sync: false, canWait: true })
+    this.#isFlushed = false
     if (isHurried) this.#flush()
     this.#listeners.notify(changes, written)
     this.#writing++
@@ -240,11 +243,12 @@ export class Records {
 
   /** Writes at once the records that an operation waits for. If there are none, the other rows of the store keep waiting for the next record. */
   hurry(): void {
-    if (this.#writing > this.#unwritten) this.#flush()
+    if (this.#writing > this.#unwritten && !this.#isFlushed) this.#flush()
   }
 
   /** Ends the wait for a shared batch. Never throws: the callers of those writes get the error. */
   #flush(): void {
+    this.#isFlushed = true
     this.#store.write([], { sync: false }).catch(() => {})
   }
 

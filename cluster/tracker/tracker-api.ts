@@ -1,7 +1,9 @@
 /** The tracker as the rest of the peer sees it. It makes this peer's Kubo hold the wanted pins, and reports their status. */
+
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode, Status } from '../../src/types.ts'
 import type { CopyErrorCode } from '../kubo/copy-errors.ts'
+import type { ArrivingBlocks } from './offered-pins.ts'
 import type { CopyRecord, HeldCopies } from './records.ts'
 
 /** A pin that this peer should hold. */
@@ -120,6 +122,8 @@ export interface Tracker extends AsyncDisposable {
 
   /** Hint: whether Kubo should skip announcing `cid` to the network when it pins it next. */
   skipProvide(cid: Cid, isSkipped: boolean): void
+  /** Hint: all blocks of these pins are being written into Kubo. @returns also the roots that Kubo is `fetching` already */
+  expectBlocks(roots: readonly Cid[]): ArrivingBlocks & { readonly fetching: readonly Cid[] }
   /** Hint: `cid` will probably be wanted in a moment, so its lookup in Kubo can begin now. */
   lookUpEarly(cid: Cid): void
   /**

@@ -19,6 +19,7 @@ import { Executor, type ExecutorParts, type ExecutorSettings } from './executor.
 import { FetchMonitor, type FetchMonitorParts } from './fetch-monitor.ts'
 import { KuboFailures, type KuboFailuresParts } from './kubo-failures.ts'
 import { statusFromOperation, statusFromRecord } from './local-status.ts'
+import type { ArrivingBlocks } from './offered-pins.ts'
 import { Supplier, type SupplierSources } from './overdue/supplier.ts'
 import { Ownership } from './ownership.ts'
 import { PartialCopies, type PartialCopiesParts } from './partial-copies.ts'
@@ -281,7 +282,15 @@ export class KuboTracker implements Tracker {
       { ...parts, failures, queue, executor, monitor, providerLookups, spaceGuard, partial, backlog: reconciler, tasks, onUnreachable },
       settings
     )
-    this.#ownership = new Ownership({ scheduler: this.#scheduler, executor, reconciler, records, names, signal: tasks.signal })
+    this.#ownership = new Ownership({
+      scheduler: this.#scheduler,
+      executor,
+      reconciler,
+      records,
+      names,
+      clock: parts.clock,
+      signal: tasks.signal
+    })
   }
 
   get kuboError(): string {
@@ -438,6 +447,11 @@ export class KuboTracker implements Tracker {
     if (this.#scheduler.isNearlyIdle && !this.hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
   }
 
+  expectBlocks(roots: readonly Cid[]): ArrivingBlocks & { readonly fetching: readonly Cid[] } {
+    const { fetching = [], later = [] } = Object.groupBy(roots, root => (this.#executor.isAdding(root) ? 'fetching' : 'later'))
+    return { ...this.#executor.offered.expect(later), fetching }
+  }
+
   skipProvide(cid: Cid, isSkipped: boolean): void {
     if (isSkipped) this.#executor.unannounced.set(cid, true)
     else this.#executor.unannounced.delete(cid)
@@ -446,7 +460,7 @@ export class KuboTracker implements Tracker {
   prioritize(cid: Cid, listener: () => void, { wantsProgress = true, isBrief = false } = {}): Disposable {
     const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener, { isBrief })
     this.#startGroups.onWaiter()
-    this.#executor.batches.prioritize(cid, { wantsProgress })
+    this.#executor.batches.prioritize(cid, { wantsProgress, isLast: !this.#executor.isAnyPreparing })
     if (this.hasOperation(cid) && this.#scheduler.isNearlyIdle) this.#records.hurry()
     // The operation may be one of those that did not fit into memory.
     if (!this.hasOperation(cid) && this.#reconciler.isBehind) this.#tasks.run('awaited pin', () => this.reconcile(cid))

@@ -43,6 +43,7 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, admissi
     cache,
     kubo: batches,
     bitswap: ipfs.kubo.bitswap,
+    tracker: ipfs.tracker,
     requireState: agreed.requireState,
     replacer,
     guard,
@@ -105,8 +106,8 @@ function buildProxyService(
     })
   const locate: ProxyServiceParts['locate'] = (cid, options) => features.parts.hooks.locate(cid, options)
   const hashesOnRead = (member: PeerId): boolean => isHashingOnRead(monitor.of(member)?.report.kuboSetup)
-  const { blocks } = ipfs.kubo
-  const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, blocks, hashesOnRead, clock }, settings)
+  const { denylist } = ipfs.kubo
+  const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, denylist, hashesOnRead, clock }, settings)
   return new ProxyService({
     carrier: network.carrier,
     rpc: network,

@@ -30,15 +30,15 @@ export type CopiesParts = ReturnType<typeof buildCopies>
 
 export function buildCopies(
   { self, clock, settings, network: rpc, pinset, agreed, ipfs, tasks, later, features, monitor, emit, log }: LowerLayers,
-  { roster, candidates, duties }: PeersParts,
-  pins: Pick<Pins, 'setHolders'>,
+  { roster, candidates, duties, distances }: PeersParts,
+  pins: Pick<Pins, 'setHolders' | 'sets'>,
   { uploads, leases }: AdmissionParts
 ) {
   const { consensus, members, requireState, isLeader } = agreed
   const { kubo, tracker, informer, records, verifier, reported, isLostCopy } = ipfs
-  const view = new CopiesView({ rpc, clock })
+  const view = new CopiesView({ rpc, clock, isNear: peer => distances.isNear(peer) })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
-  const statuses = new PinStatuses(reader)
+  const statuses = new PinStatuses({ ...reader, extendSet: cid => pins.sets.extend('unpins', cid) })
   const recovery = new PinRecovery({ rpc, pinset, tracker, statuses, members })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
   const grace = new HolderGrace({
@@ -52,7 +52,8 @@ export function buildCopies(
   const failover = new SickHolders({ ...reader, grace, replacer, reported, isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const renewals = new Renewals({ pinset, reported, candidates, clock })
-  const waitParts = { ...reader, renewals, readBarrier, failover, grace, takedownOf }
+  const extendSet = (cid: Cid) => pins.sets.extend('uploads', cid)
+  const waitParts = { ...reader, extendSet, renewals, readBarrier, failover, grace, takedownOf }
   // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
   const withDefaultLevel = (options: WaitOptions = {}): WaitOptions => {
     const pinWait = features.parts.hooks.policy().pinWait ?? settings.policy.keys.pinWait.own
@@ -96,6 +97,7 @@ export function buildCopies(
     start() {
       serveLocalCopies({ rpc, pinset, tracker, kubo, records, sizes: ipfs.sizes, applied: () => consensus.status().applied, clock })
       serveMissingBytes(rpc, kubo.differences)
+      ipfs.subscriptions.use(distances.start())
       verifier.start()
       recovery.start()
       repositories.start()

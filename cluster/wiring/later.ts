@@ -73,7 +73,7 @@ export interface LaterParts {
   readonly pipelines: {
     readonly holder: Pipelines
     readonly source: Pick<PipelineSource, 'receiversOf'>
-    readonly smallUploads: Pick<SmallUploads, 'offer'>
+    readonly smallUploads: Pick<SmallUploads, 'offer' | 'isSmall'>
     readonly receiver: { readonly isBusy: boolean }
   }
 }

@@ -5,6 +5,7 @@ import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import { type LastCopiesOptions, type LastCopiesParts, lastCopiesOf } from '../copies/last-copies.ts'
 import { LagDetector } from '../health/problems/lag.ts'
 import type { Neighbours } from '../kubo/neighbours.ts'
+import { Distances } from '../net/distances.ts'
 import { Capabilities } from '../peers/capabilities.ts'
 import { MachineDuties } from '../peers/duties.ts'
 import { Invitations } from '../peers/invitations.ts'
@@ -38,6 +39,7 @@ export function buildPeers(
   const isConnected = (peer: PeerId) => network.isConnected(peer)
   const absences = new Absences({ self, members, isConnected, monitor, kuboGoneMs: () => tracker.kuboGoneMs, clock })
   const lag = new LagDetector({ clock })
+  const distances = new Distances({ rpc: network, clock })
   // Without them, a peer that restarts during the outage of a region would take the absent members off their pins.
   const storedTags = new StoredField({ store: lower.store, members, reported: peer => monitor.of(peer)?.report.tags }, 'tags')
   // The roster needs the duties and the removals, which need the roster.
@@ -174,6 +176,7 @@ export function buildPeers(
     nowMs,
     absences,
     lag,
+    distances,
     capabilities,
     duties,
     invitations,

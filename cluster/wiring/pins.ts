@@ -43,10 +43,12 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
     completeUnchecked: (cid: Cid, options: { isOfCustomer: boolean } & Abortable) => completeUncheckedUpload(unchecked, cid, options),
     noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
     receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
+    isSmall: (cid: Cid) => later.parts.pipelines.smallUploads.isSmall(cid),
     offer: (pin: Pin, before: Pin | undefined) => later.parts.pipelines.smallUploads.offer(pin, before)
   }
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
-  const pins = new Pins({ ...shared, self, uploads, resolve, isUnder: owners.isUnder, tracker, rowsMax }, settings.pins)
+  const areMembersNear = () => peers.distances.areNear(agreed.members())
+  const pins = new Pins({ ...shared, areMembersNear, self, uploads, resolve, isUnder: owners.isUnder, tracker, rowsMax }, settings.pins)
   const defaults = liveFactors(settings)
   const changes = new BulkChanges({ ...shared, pins, isLeader, rowsMax })
   return {

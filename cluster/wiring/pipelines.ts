@@ -65,6 +65,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
   const uploads: UploadApi = {
     openPipeline: async upload =>
       settings.hasPipelines ? source.openUpload((await receiversOf(upload)).filter(peer => !isCollecting(peer))) : undefined,
+    expectRoot: block => smallUploads.expectRoot(block),
     admit: async (port, options) => (port === 'proxy' && settings.proxyKubo !== null ? undefined : admission.uploads.admit(options)),
     refusal: () => (settings.proxyKubo === null ? admission.uploads.refusal() : undefined),
     isCollecting: () => settings.proxyKubo === null && later.parts.gcGuard.isCollecting,

@@ -9,6 +9,8 @@ import type { LeaseApi, LeaseOptions } from './leases.ts'
 export interface UploadApi extends LeaseApi {
   /** Chooses the holders of an upload, and never fails. @returns `undefined` if its copies are to be made after it has been pinned */
   openPipeline(upload: PlannedPin): Promise<UploadPipeline | undefined>
+  /** Takes a block that may turn out to be a root of an upload, so that Kubo need not be asked for it. Its bytes must match its CID, and stay. */
+  expectRoot?(block: Block): void
   /**
    * Call it before an upload begins. It waits for a while if a garbage collection is about to begin.
    * @returns `undefined` if that port has another Kubo than the peer

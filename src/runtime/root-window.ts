@@ -8,6 +8,7 @@
  */
 import type { Cid } from '../types.ts'
 import { type Abortable, AbortScope } from './lifetime.ts'
+import { afterMicrotasks } from './shared-step.ts'
 import { RootTurn } from './turn.ts'
 import { Wakeup } from './worker.ts'
 
@@ -54,6 +55,7 @@ class RootWindow<Item extends { readonly cid?: Cid | undefined }, Result> implem
   #reading: Promise<void> | undefined
   #isRead = false
   #isAgreeing = false
+  #isScheduled = false
   #isClosed = false
 
   constructor(work: RootWork<Item, Result>) {
@@ -109,7 +111,7 @@ class RootWindow<Item extends { readonly cid?: Cid | undefined }, Result> implem
 
   #add(item: Item): void {
     const { cid } = item
-    const turn = new RootTurn(this.#scope.signal, () => this.#agreeNext())
+    const turn = new RootTurn(this.#scope.signal, () => this.#agreeSoon())
     if (this.#entries.length === 0) void turn.becomeFirst() // nothing is deferred yet
     const isRepeated = cid !== undefined && this.#roots.some(earlier => earlier.cid === cid)
     // Two changes of one pin in the window would depend on each other, also in their rollbacks.
@@ -123,6 +125,16 @@ class RootWindow<Item extends { readonly cid?: Cid | undefined }, Result> implem
       () => {}
     )
     this.#added.wake()
+  }
+
+  /** Lets the roots that become ready at the same moment join the batch. */
+  #agreeSoon(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    afterMicrotasks(() => {
+      this.#isScheduled = false
+      this.#agreeNext()
+    })
   }
 
   /** Starts the next batch, unless one is under way. */

@@ -6,7 +6,7 @@ import { keyText } from '../../cluster/state/store/keys.ts'
 import type { Store } from '../../cluster/state/store/store.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
 import type { Cid } from '../../src/types.ts'
-import { inline } from '../support/cids.ts'
+import { bytesOfTestCid, inline, testCid } from '../support/cids.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
 import { MemoryRpc } from '../support/memory-rpc.ts'
 import { MemoryDisk } from '../support/memory-store.ts'
@@ -42,17 +42,17 @@ test('a wait for the copies adds one call to each other holder, and one batch in
     await cluster.pin(cid)
     await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
   })
-  assertWithin(costs, { ...bounds, 'call pins/copy': 2, 'unsynced write': 3, 'row read': 33 })
+  assertWithin(costs, { ...bounds, 'call pins/copies': 2, 'unsynced write': 3, 'row read': 33 })
 })
 
-test('an upload is looked up twice in the Kubo that has it, which is not asked to pin it', async t => {
+test('an upload is looked up once in the Kubo that has it, which is not asked to pin it', async t => {
   const costs = await costsOf(t, async (cluster, cid) => {
     cluster.kubos[0]?.pins.set(cid, { mode: 'recursive', name: '' })
     await cluster.pin(cid, { isUploaded: true })
     await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
   })
-  const ofWait = { 'call pins/copy': 2, 'unsynced write': 3, 'row read': 36 }
-  assertWithin(costs, { ...bounds, ...ofWait, 'Kubo pin/add': 2, 'deferred write': 10, 'row written': 46 })
+  const ofWait = { 'call pins/copies': 2, 'unsynced write': 3, 'row read': 36 }
+  assertWithin(costs, { ...bounds, ...ofWait, 'Kubo pin/ls': 5, 'Kubo pin/add': 2, 'deferred write': 10, 'row written': 46 })
 })
 
 test('an unpin is looked up once in each Kubo, and needs no search for new versions', async t => {
@@ -67,6 +67,21 @@ test('an unpin is looked up once in each Kubo, and needs no search for new versi
   assertWithin(await costsOf(t, unpin, { arePinned: true }), { ...bounds, ...calls, ...ofStores })
 })
 
+test('32 concurrent uploads share every step but the lookup at each holder', async t => {
+  const upload = async (cluster: TestCluster, cid: Cid) => {
+    cluster.kubos[0]?.pins.set(cid, { mode: 'recursive', name: '' })
+    cluster.uploads.expectRoot?.({ cid, bytes: bytesOfTestCid(cid) ?? assert.fail() })
+    await cluster.pin(cid, { isUploaded: true, replicationMin: 2, replicationMax: 2 })
+    await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
+  }
+  const costs = await costsOf(t, upload, { clients: 32, copies: 2 })
+  const sumOf = (kind: RegExp) => Object.entries(costs).reduce((sum, [name, cost]) => sum + (kind.test(name) ? cost : 0), 0)
+  const steps = JSON.stringify(costs)
+  // With the `add` itself, an upload has fewer than three calls to Kubo.
+  assert.ok(sumOf(/^Kubo/) >= 1 && sumOf(/^Kubo/) < 2, steps)
+  assert.ok(sumOf(/^call|^message (append|commit)/) < 1 && sumOf(/^synced write/) < 0.3, steps)
+})
+
 /** Background work adds a fraction of a step to each pin, so only a whole further step fails. */
 function assertWithin(costs: Counts, limits: Counts): void {
   // The leader answers a heartbeat reply with an empty append if entries are in flight.
@@ -78,14 +93,14 @@ function assertWithin(costs: Counts, limits: Counts): void {
 }
 
 /**
- * Changes one CID after another.
+ * Each client changes one CID after another.
  * @param options.arePinned the CIDs are pinned before, and `change` removes them
  * @returns the mean number of steps of each kind
  */
 async function costsOf(
   t: TestContext,
   change: (cluster: TestCluster, cid: Cid) => Promise<unknown>,
-  { arePinned = false } = {}
+  { arePinned = false, clients = 1, copies = 3 } = {}
 ): Promise<Counts> {
   const steps: string[] = []
   const { open } = MemoryDisk.prototype
@@ -95,8 +110,11 @@ async function costsOf(
   // Periodic checks read the rows of the pins that are under way, so they would add more reads the slower the machine is.
   t.mock.method(KuboTracker.prototype, 'operations', () => [])
   await using cluster = await startCluster({ peers: 3 })
-  const cids = Array.from({ length: pins }, (_, number) => inline(`pin ${number}`))
-  const kubosHave = (count: number) => until(`every Kubo has ${count} pins`, () => cluster.kubos.every(kubo => kubo.pins.size === count))
+  // Inline content is not offered.
+  const cidOf = clients === 1 ? inline : testCid
+  const cids = Array.from({ length: Math.max(pins, 10 * clients) }, (_, number) => cidOf(`pin ${number}`))
+  const kubosHave = (count: number) =>
+    until(`${count} pins have their copies`, () => cluster.kubos.reduce((sum, { pins }) => sum + pins.size, 0) === count * copies)
   if (arePinned) {
     for (const cid of cids) await cluster.pin(cid)
     await kubosHave(pins)
@@ -106,15 +124,19 @@ async function costsOf(
   const calls = t.mock.method(MemoryRpc.prototype, 'call').mock
   const kuboCalls = t.mock.method(FakeKubo.prototype as unknown as { answer(path: string): void }, 'answer').mock // it is protected
 
-  for (const cid of cids) await change(cluster, cid)
-  await kubosHave(arePinned ? 0 : pins)
+  const left = cids.values()
+  const client = async () => {
+    for (const cid of left) await change(cluster, cid)
+  }
+  await Promise.all(Array.from({ length: clients }, client))
+  await kubosHave(arePinned ? 0 : cids.length)
 
   for (const [to, channel, payload] of messages.calls.map(call => call.arguments))
     steps.push(`message ${channel === 'raft' ? decodeMessage(payload, { from: to, to }).type : channel}`)
   for (const call of calls.calls) steps.push(`call ${call.arguments[1]}`)
   for (const call of kuboCalls.calls) steps.push(`Kubo ${call.arguments[0].replace(/^\/api\/v0\/|\?.*/g, '')}`)
   const kinds = Map.groupBy(steps, name => name)
-  return Object.fromEntries(kinds.entries().map(([name, { length }]) => [name, length / pins]))
+  return Object.fromEntries(kinds.entries().map(([name, { length }]) => [name, length / cids.length]))
 }
 
 /** A real store puts a deferred write into the batch of the next other write. */

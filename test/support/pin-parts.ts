@@ -12,5 +12,6 @@ export const uploads: PinsParts['uploads'] = {
   completeUnchecked: async () => {},
   noteArrival: async () => {},
   receiversOf: () => [],
+  isSmall: () => false,
   offer() {}
 }

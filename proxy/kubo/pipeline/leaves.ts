@@ -68,3 +68,13 @@ export class LeafCutter {
     return this.#buffer.subarray(marginBytes - head.length, marginBytes + length + fileSize.length)
   }
 }
+
+/** The root that `add` makes of a file of one chunk, in version 0 and in version 1, unless options change it. */
+export function likelyRootsOf(file: Buffer): readonly Block[] {
+  const roots: Block[] = []
+  for (const kind of ['balanced', 'raw'] as const) {
+    // The bytes stay valid, because the cutter is not used again.
+    new LeafCutter({ chunkBytes: file.length, kind }, root => roots.push(root)).read(file, 0)
+  }
+  return roots
+}

@@ -1,4 +1,7 @@
-/** Reads an upload on its way to Kubo, and gives its blocks to a pipeline once it proves to be large. It never changes or slows the upload. */
+/**
+ * Reads an upload on its way to Kubo. It gives the peer the roots of small files, and all blocks to a pipeline once the upload proves to be
+ * large. It never changes or slows the upload.
+ */
 import type { PlannedPin, UploadApi, UploadPipeline } from '../../../src/api/upload-pipeline.ts'
 import { partsOf } from '../../../src/blocks/cids.ts'
 import type { Block } from '../../../src/blocks/types.ts'
@@ -10,9 +13,10 @@ import type { Cid } from '../../../src/types.ts'
 import { FormParts } from '../../http/form-parts.ts'
 import { ArchiveBlocks } from './archive-blocks.ts'
 import { LeafCutter, type LeafFormat } from './leaves.ts'
+import { SmallFiles } from './small-files.ts'
 
 export interface UploadTapParts {
-  readonly uploads: Pick<UploadApi, 'openPipeline'>
+  readonly uploads: Pick<UploadApi, 'openPipeline' | 'expectRoot'>
   /** `undefined` if the leaves of this `add` cannot be predicted. */
   readonly readLeafFormat: (signal: AbortSignal) => Promise<LeafFormat | undefined>
   readonly log: Log
@@ -33,6 +37,7 @@ export class UploadTap implements Disposable {
   readonly #parts: UploadTapParts
   readonly #upload: TappedUpload
   readonly #form: FormParts
+  readonly #smallFiles: SmallFiles | undefined
   readonly #add = (block: Block) => this.#pipeline?.add(block)
   /** Most other hash functions run in JavaScript, which would hold up consensus. */
   readonly #addIfIntact = (block: Block): void => {
@@ -49,18 +54,25 @@ export class UploadTap implements Disposable {
   constructor(parts: UploadTapParts, upload: TappedUpload) {
     this.#parts = parts
     this.#upload = upload
+    this.#smallFiles = upload.command === 'add' ? new SmallFiles(root => parts.uploads.expectRoot?.(root)) : undefined
     this.#form = new FormParts(upload.boundary, {
       onHead: bytes => (this.#head += bytes.toString('latin1', 0, headLengthMax - this.#head.length)),
       onPart: () => this.#beginPart(),
       onContent: bytes => this.#readContent(bytes),
-      onPartEnd: () => this.#leaves?.endChunk()
+      onPartEnd: () => {
+        this.#smallFiles?.endPart()
+        this.#leaves?.endChunk()
+      }
     })
   }
 
   /** Call it with each piece of the form that Kubo gets. */
   read(bytes: Buffer): void {
-    if (!this.#isReading || this.#pipeline?.isOpen === false) return
-    this.#form.read(bytes)
+    const isForPipeline = this.#isReading && this.#pipeline?.isOpen !== false
+    if (!isForPipeline) this.#leaves = undefined
+    if (isForPipeline || this.#smallFiles?.isReading) this.#form.read(bytes)
+    // Each of many small files is offered with its set.
+    if (!isForPipeline || this.#smallFiles?.isReading) return
     const wasLarge = this.#bytes >= largeBytes
     this.#bytes += bytes.length
     if (this.#bytes >= largeBytes && !wasLarge) void this.#open()
@@ -98,10 +110,12 @@ export class UploadTap implements Disposable {
   #beginPart(): void {
     const isFile = !/^content-type:\s*(application\/(x-directory|symlink)|multipart\/)/im.test(this.#head)
     this.#file = isFile ? { offset: 0, archive: this.#upload.command === 'add' ? undefined : new ArchiveBlocks() } : undefined
+    this.#smallFiles?.beginPart(this.#head, { isFile })
     this.#head = ''
   }
 
   #readContent(bytes: Buffer): void {
+    this.#smallFiles?.read(bytes)
     if (this.#file === undefined) return
     const { offset, archive } = this.#file
     archive?.read(bytes, offset, this.#pipeline && this.#addIfIntact)

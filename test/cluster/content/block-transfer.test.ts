@@ -70,6 +70,7 @@ function open(holders: readonly PeerId[]) {
     const guard = { requireSource: allow }
     const blocks = new KuboBlocks({
       bitswap: { supply: () => assert.fail() },
+      tracker: { expectBlocks: () => assert.fail() },
       requireState() {},
       self,
       kubo,

@@ -22,7 +22,7 @@ function open({ readsFromHolders = true, ...parts }: Partial<ReadHoldersParts> &
       isDenied: () => false,
       pinset: { get: async cid => (cid === pin ? ({} as Pin) : undefined) },
       reads: { hasReached: async threshold => reached.includes(threshold) },
-      blocks: { presenceOf: async () => 'absent' },
+      denylist: { allows: async () => true },
       hashesOnRead: () => true,
       clock,
       ...parts
@@ -79,8 +79,7 @@ test('until this member is nearly full, only holders that hash on read answer, a
 test('this Kubo answers what is denied, what it has itself, and whatever is unknown', async () => {
   const cases: readonly Partial<ReadHoldersParts>[] = [
     { isDenied: () => true },
-    { blocks: { presenceOf: async () => 'blocked' } },
-    { blocks: { presenceOf: async () => 'unknown' } },
+    { denylist: { allows: async () => false } },
     { locate: () => Promise.reject(new Error('not ready')) },
     { locate: async () => ({ kind: 'found', extent: 'dag', holders: [self, a].map(peer => ({ peer, isComplete: true })) }) }
   ]

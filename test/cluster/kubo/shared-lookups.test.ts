@@ -15,8 +15,8 @@ async function lookUp(pinned: readonly Cid[]): Promise<{ names: (string | null)[
   return { names, calls: fake.count('pin/ls') }
 }
 
-test('two lookups have calls of their own, and the others share calls of up to 64', async () => {
-  assert.deepEqual(await lookUp(cids), { names: cids.map(cid => `name of ${cid}`), calls: 4 })
+test('lookups share calls of up to 64', async () => {
+  assert.deepEqual(await lookUp(cids), { names: cids.map(cid => `name of ${cid}`), calls: 2 })
 })
 
 test('a missing pin changes the answer of no other lookup', async () => {

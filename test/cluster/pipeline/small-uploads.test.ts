@@ -6,7 +6,7 @@ import type { Candidate } from '../../../cluster/placement/allocator.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
-import { Dags } from '../../support/dags.ts'
+import { blockOf, Dags } from '../../support/dags.ts'
 import { peerId } from '../../support/newcomer.ts'
 import { examplePin } from '../../support/pins.ts'
 
@@ -23,10 +23,10 @@ function world({
   const offers: [PeerId, readonly Cid[]][] = []
   const uploads = new SmallUploads({
     self,
-    batches: { get: async cid => ({ cid, bytes: dags.blocks.get(cid) ?? assert.fail() }) },
+    batches: { get: async cid => ({ cid, bytes: dags.blocks.get(cid) ?? assert.fail('Kubo does not answer') }) },
     kubos: {
-      offer(peer, { blocks }) {
-        offers.push([peer, blocks.map(({ cid }) => cid)])
+      offer(peer, contents) {
+        offers.push([peer, contents.flatMap(({ blocks }) => blocks.map(({ cid }) => cid))])
         return answer()
       }
     },
@@ -41,7 +41,7 @@ function world({
     await turn()
     return offers.splice(0)
   }
-  return { dags, offer }
+  return { dags, offer, uploads }
 }
 
 test('all blocks go to the new holders that can take them, the root first', async () => {
@@ -60,7 +60,7 @@ test('a full member gets nothing, and neither does any of larger content', async
   assert.deepEqual(await offer(dags.chain(17), [third]), [])
 })
 
-test('a member that does not answer has eight offers at most', async () => {
+test('a member that does not answer is sent at most eight uploads of unknown size', async () => {
   const hang = Promise.withResolvers<void>()
   const { dags, offer } = world({ answer: () => hang.promise })
   const root = dags.chain(1)
@@ -72,4 +72,27 @@ test('a member that does not answer has eight offers at most', async () => {
   await turn()
 
   assert.equal((await offer(root, [second])).length, 1)
+})
+
+test('a set is one offer for each holder, without the roots that are large or cannot be read', async () => {
+  const { dags, offer, uploads } = world()
+  const [known, unreadable] = [blockOf(Buffer.from('known')), blockOf(Buffer.from('unreadable'))]
+  const stored = dags.leaf()
+  uploads.expectRoot(known)
+  assert.deepEqual([uploads.isSmall(known.cid), uploads.isSmall(stored)], [true, false])
+
+  const offers = await Promise.all([
+    offer(unreadable.cid, [second]),
+    offer(known.cid, [second, third]),
+    offer(dags.chain(17), [second]),
+    offer(stored, [second])
+  ])
+
+  assert.deepEqual(
+    new Map(offers.flat()),
+    new Map([
+      [second, [known.cid, stored]],
+      [third, [known.cid]]
+    ])
+  )
 })

@@ -1,6 +1,7 @@
 /** Races in which a pin of the cluster could be taken for a manual one, and stay for good, or the other way round. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { lookupValidMs } from '../../../cluster/tracker/lookups.ts'
 import { inline } from '../../support/cids.ts'
 import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
@@ -91,3 +92,25 @@ test('long after an interrupted pin, a copy stays ours if an upload drops its na
 
   await until('the copy to go', () => !world.fake.pins.has(cid))
 })
+
+for (const [what, knewIt] of [['the cluster had the CID before', true] as const, ['its pin is agreed late', false] as const]) {
+  test(`an upload is looked up again if ${what}, because Kubo may have lost the pin`, async () => {
+    await using world = await TrackerWorld.open()
+    if (knewIt) {
+      world.want(cid)
+      await world.untilStatus(cid, 'pinned')
+      world.release(cid)
+      await world.untilStatus(cid, 'unpinned')
+    }
+    world.fake.pins.set(cid, { mode: 'recursive', name: '' })
+    using _retained = world.tracker.retain(cid)
+    assert.ok(await world.tracker.adopt(cid))
+    world.fake.pins.delete(cid)
+    if (!knewIt) await world.clock.sleep(lookupValidMs + 100)
+
+    world.want(cid)
+    await world.untilStatus(cid, 'pinned')
+
+    assert.ok(world.fake.pins.has(cid))
+  })
+}

@@ -1,15 +1,17 @@
 /** Reads at a member that holds nothing, and whose Kubo has a small disk and a denylist. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { mkdir, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { blockCid } from '../../../src/blocks/cids.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { call } from '../../support/ipfs-proxy.ts'
 import { kuboProgram, type TestKubo } from '../../support/kubo.ts'
+import { kuboClient } from '../../support/kubo-client.ts'
 import { KuboWorld } from '../../support/kubo-world.ts'
 import { place } from '../../support/placed.ts'
 import { settled } from '../../support/settled.ts'
@@ -55,9 +57,11 @@ test('reads at a member with a small disk', { timeout: 300_000 }, async context 
   const pin = await addFolder(world.source, { large, small: 'small', denied: 'denied' })
   await kubo.stop()
   await mkdir(join(kubo.folder, 'denylists'))
-  await writeFile(join(kubo.folder, 'denylists/own.deny'), `/ipfs/${pin}/denied\n`)
+  const roots = await Promise.all(['one', 'two', 'listed', 'listed by its hash'].map(text => addFolder(world.source, { text })))
+  const doubleHash = createHash('sha256').update(`${blockCid(roots[3] as Cid)}/`)
+  await writeFile(join(kubo.folder, 'denylists/own.deny'), `/ipfs/${pin}/denied\n/ipfs/${roots[2]}\n//${doubleHash.digest('hex')}\n`)
   await restart(kubo)
-  await place(world, new Map([[pin, [1, 2]]]))
+  await place(world, new Map([pin, ...roots].map(cid => [cid, [1, 2]])))
   await settled(world.daemons)
 
   await context.test("a holder answers as its Kubo does, the file does not stay here, and this Kubo's denylist applies", async () => {
@@ -70,6 +74,18 @@ test('reads at a member with a small disk', { timeout: 300_000 }, async context 
     assert.equal((await promisify(execFile)(await kuboProgram(), words, { env: { IPFS_PATH: disk } })).stdout, 'small')
     assert.match((await call(proxy, `cat?arg=${pin}/denied`)).text, /blocked and cannot be provided/)
     assert.match((await call(proxy, `block/stat?arg=${await cidOf('small')}&offline=true`)).text, /not found locally/)
+  })
+
+  await context.test('concurrent reads share the question about the denylist, and only the listed ones are refused', async t => {
+    const statusesOf = (cids: readonly Cid[]) => Promise.all(cids.map(async cid => (await call(proxy, `dag/get?arg=${cid}`)).status))
+    assert.deepEqual(await statusesOf(roots), [200, 200, 500, 500])
+    assert.deepEqual(await statusesOf(roots.toReversed()), [500, 500, 200, 200])
+
+    await using client = kuboClient(kubo.address, { timeoutMs: 30_000 })
+    const singleCalls = t.mock.method(client.blocks, 'presenceOf').mock
+    const areAllowed = (cids: readonly Cid[]) => Promise.all(cids.map(cid => client.denylist.allows(`/ipfs/${cid}`, {})))
+    assert.deepEqual([await areAllowed(roots.slice(0, 2)), singleCalls.callCount()], [[true, true], 0])
+    assert.deepEqual(await areAllowed(roots), [true, true, false, false])
   })
 
   await context.test('a download that is larger than the disk survives the death of either holder', async () => {

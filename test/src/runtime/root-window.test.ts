@@ -27,11 +27,10 @@ test('a root waits for no later one, and its result comes while the items are st
   for await (const result of sideBySide({ items, run })) return assert.equal(result, 'a')
 })
 
-test('roots that come during a batch share the next ones, and a repeated root waits for its first occurrence', async () => {
+test('roots that come together share a batch, and a repeated root waits for its first occurrence', async () => {
   const { batches, run } = recorder()
   assert.deepEqual(await Array.fromAsync(sideBySide({ items: () => [...'abcdefeg'].map(root), run })), [...'abcdefeg'])
-  assert.deepEqual(batches.slice(0, 3), ['a', 'bcd', 'ef'])
-  assert.equal(batches.slice(3).join(''), 'eg')
+  assert.deepEqual(batches, ['abc', 'def', 'eg'])
 })
 
 test('an error of the items comes after the results before it', async () => {

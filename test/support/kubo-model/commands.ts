@@ -50,9 +50,9 @@ export const commands: Readonly<Record<string, Command>> = {
     emit({ Pins: roots.map(({ cid }) => cid) })
   },
   async 'pin/rm'(kubo, request) {
-    const cid = request.query.get('arg')?.replace('/ipfs/', '') as Cid // peers always name it
-    await kubo.unpin(cid, request)
-    request.emit({ Pins: [cid] })
+    const cids = request.query.getAll('arg').map(path => path.replace('/ipfs/', '') as Cid)
+    for (const cid of cids) await kubo.unpin(cid, request)
+    request.emit({ Pins: cids })
   },
   async 'pin/update'(kubo, request) {
     const [from, to] = request.query.getAll('arg') as [Cid, Cid]

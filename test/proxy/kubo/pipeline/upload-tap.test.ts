@@ -3,10 +3,12 @@ import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { UploadTap } from '../../../../proxy/kubo/pipeline/upload-tap.ts'
 import { carHeader } from '../../../../src/blocks/car.ts'
+import { blockCid } from '../../../../src/blocks/cids.ts'
 import { sectionHead } from '../../../../src/blocks/sections.ts'
 import type { Block } from '../../../../src/blocks/types.ts'
 import { flawOf } from '../../../../src/blocks/verify.ts'
 import { openLog } from '../../../../src/runtime/log.ts'
+import type { Cid } from '../../../../src/types.ts'
 import { blockOf } from '../../../support/dags.ts'
 import fc from '../../../support/fast-check.ts'
 
@@ -70,3 +72,31 @@ test('a damaged archive gives only intact blocks, and does not affect the next o
     }),
     { seed: 1, numRuns: 300 }
   ))
+
+test('the roots of small files are those that Kubo makes, until a part is large or lies in a folder', () => {
+  const rootsOf = (files: Readonly<Record<string, string>>, step: number) => {
+    const roots: Block[] = []
+    const uploads = { openPipeline: async () => undefined, expectRoot: (root: Block) => void roots.push(root) }
+    using tap = new UploadTap(
+      { uploads, log, readLeafFormat: async () => undefined },
+      { command: 'add', boundary: 'edge', caller: undefined }
+    )
+    const parts = Object.entries(files).map(([name, text]) => `--edge\r\nContent-Disposition: file; filename="${name}"\r\n\r\n${text}\r\n`)
+    const form = Buffer.from(`${parts.join('')}--edge--\r\n`)
+    for (let at = 0; at < form.length; at += step) {
+      const piece = Buffer.from(form.subarray(at, at + step))
+      tap.read(piece)
+      piece.fill(0)
+    }
+    assert.deepEqual(
+      roots.flatMap(root => flawOf(root) ?? []),
+      []
+    )
+    return roots.map(({ cid }) => cid)
+  }
+  const hello = [blockCid('QmT78zSuBmuS4z925WZfrqQ1qHaJ56DQaTfyMUF7F8ff5o' as Cid), blockOf(Buffer.from('hello world\n')).cid]
+  for (const step of [3, 100_000]) {
+    assert.deepEqual(rootsOf({ empty: '', a: 'hello world\n', 'folder%2Fb': 'b', c: 'c' }, step), hello)
+    assert.deepEqual(rootsOf({ a: 'hello world\n', large: 'b'.repeat(70_000), c: 'c' }, step), hello)
+  }
+})
