@@ -114,7 +114,7 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'answers-status-from-its-records',
-    file: 'copies/local-copies',
+    file: 'copies/local-polls',
     line: 'tracker.confirmed(pin, { signal })',
     wrong: 'tracker.status(cid, pin)'
   },
@@ -145,8 +145,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'acknowledges-an-upload-by-its-own-state',
     file: 'pins/pins',
-    line: 'await this.#pin(cid, options)',
-    wrong: '(await this.#parts.pinset.get(cid)) ?? (await this.#pin(cid, options))'
+    line: 'this.#pin(cid, call)',
+    wrong: 'this.#parts.pinset.get(cid).then(known => known ?? this.#pin(cid, call))'
   },
   {
     name: 'reads-the-replaced-pin-before-the-agreement',
