@@ -60,6 +60,7 @@ export async function runBalance(world: World, random: Random, { clients, faults
   }
   await clock.sleep(random.between(1, random.pick([5_000, 5_000, 45_000])))
   await faults.repair()
+  const mayHaveBeenLost = world.agenda.now - (invariants.balancingSinceMs ?? 0) >= world.plan.repinDelayMs
   await clients.finish()
   const status = () => clients.untilDone(peer => peer.balance())
   const hasEnded = async () => {
@@ -73,8 +74,8 @@ export async function runBalance(world: World, random: Random, { clients, faults
   for (const [at, kubo] of kubos.entries()) kubo.storageMaxBytes = capacities[at] ?? 0
   await converge()
   const surplus = () => [...log.pins.values()].filter(({ allocations, replicationMax }) => allocations.length > Math.max(0, replicationMax))
-  // No balance moves a pin with chosen peers. If one of those was lost, its replacement stays until it has been back for `repin_delay`.
-  if (surplus().every(isPlacedByHand))
+  // A lost holder that was chosen, or whose space is needed, stays beside its replacement until it has been back for `repin_delay`.
+  if (mayHaveBeenLost || surplus().every(isPlacedByHand))
     await world.until(() => surplus().length === 0, { limitMs: world.plan.repinDelayMs + reportsMs, everyMs: 2_000 })
   const [doubled] = surplus()
   if (doubled) world.fail('a balance ends, and leaves no move half done', `${doubled.cid} has the holders ${doubled.allocations.join()}`)

@@ -205,14 +205,21 @@ export class Member {
         return life.aborted
       }
     })
-    const later = async <T>(done: Promise<T>) => {
-      await clock.sleep(random.chance(0.1) ? random.between(1, 100) : 1)
-      return done
-    }
+    const delay = () => clock.sleep(random.chance(0.1) ? random.between(1, 100) : 1)
+    let batch: { readonly atMs: number; readonly written: Promise<void> } | undefined
     return {
       ...store,
-      get: key => (random.chance(0.1) ? later(store.get(key)) : store.get(key)),
-      write: (ops, options) => later(store.write(ops, options))
+      get(key) {
+        const value = store.get(key)
+        return random.chance(0.1) ? delay().then(() => value) : value
+      },
+      // As in the real store, writes of one moment mostly share a batch, so the roots of a set go on together.
+      write(ops, options) {
+        const done = store.write(ops, options)
+        const atMs = clock.monotonicMs()
+        if (batch?.atMs !== atMs || random.chance(0.1)) batch = { atMs, written: delay() }
+        return batch.written.then(() => done)
+      }
     }
   }
 

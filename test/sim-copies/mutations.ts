@@ -270,6 +270,12 @@ export const mutations: readonly Mutation[] = [
     wrong: 'settle(true)'
   },
   {
+    name: 'gives-a-whole-set-the-outcome-of-its-first-root',
+    file: 'pins/shared-entries',
+    line: 'areDone.splice(0, item.changes.length)',
+    wrong: 'areDone.slice(0, item.changes.length)'
+  },
+  {
     name: 'takes-a-direct-pin-for-recursive',
     file: 'tracker/executor',
     line: "direct !== null && pin.mode === 'direct'",

@@ -7,7 +7,7 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Random } from '../sim/random.ts'
 import type { Block } from '../support/kubo-model/blocks.ts'
 import { streamOf } from '../support/stream.ts'
-import { files } from './content.ts'
+import { files, smallFiles } from './content.ts'
 import { epochMs, type Member, yearMs } from './member.ts'
 import type { World } from './world.ts'
 
@@ -49,6 +49,20 @@ export const scripts: Scripts = {
     world.invariants.uploaded(a.kubo, content)
     await peerA.pin(cid, { ...everywhere, isUploaded: true }).finally(() => (a.lagMs = 0))
     requirePin(world, cid, 'was uploaded')
+  },
+  async 'a set of uploads of which one is a conflict'({ world, content, a, b, peerA, peerB }) {
+    const others = smallFiles.filter(file => !world.invariants.isManual(a.kubo, file)).slice(0, 6)
+    const set = others.toSpliced(3, 0, content)
+    using _lag = world.invariants.faultBegins('lag')
+    a.lagMs = 500
+    await peerB.pin(content.cid, onlyOn(b))
+    for (const file of set) {
+      a.kubo.add(file, { mode: 'recursive', name: '' })
+      world.invariants.uploaded(a.kubo, file)
+    }
+    await Promise.all(set.map(({ cid }) => peerA.pin(cid, { ...everywhere, isUploaded: true }))).finally(() => (a.lagMs = 0))
+    const lost = set.find(({ cid }) => world.log.pins.get(cid)?.replicationMin !== -1)
+    if (lost) world.fail('a pin ends only if it is unpinned or has expired', `the upload of ${lost.cid} was acknowledged with its set, and not agreed`)
   },
   async 'unpin and pin while the only holder lags'({ world, content: { cid }, a, peerB, pause }) {
     await peerB.pin(cid, onlyOn(a))
