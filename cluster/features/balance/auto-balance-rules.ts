@@ -52,17 +52,21 @@ export function muchEmptierThan(
 /** The figures of the members that pins fill far more than the emptiest disk. Any other may be a taker, and so counts with all that it has. */
 export function ofFullest(disks: readonly Disk[], pinnedBytes: ReadonlyMap<PeerId, number>): ReadonlyMap<PeerId, number> {
   const emptiest = Math.min(...disks.map(({ usedBytes, capacityBytes }) => usedBytes / capacityBytes))
-  const fullest = disks.filter(({ peer, usedBytes, capacityBytes }) =>
-    isFarAbove(Math.min(usedBytes, pinnedBytes.get(peer) ?? 0) / capacityBytes, emptiest)
+  const fullest = disks.filter(({ peer, usedBytes, garbageBytes, capacityBytes }) =>
+    isFarAbove(Math.min(usedBytes + garbageBytes, pinnedBytes.get(peer) ?? 0) / capacityBytes, emptiest)
   )
   return new Map(fullest.map(({ peer }) => [peer, pinnedBytes.get(peer) ?? 0]))
 }
 
-/** The disks, with all that a member has not shown to be in use counted as garbage. Those without such a figure stay as they are. */
+/**
+ * The disks, with all that a member has not shown to be in use counted as garbage. That figure also replaces the garbage of the last
+ * balance, which may have been collected unnoticed. Disks without such a figure stay as they are.
+ */
 export function withPinnedBytes(disks: readonly Disk[], pinnedBytes: ReadonlyMap<PeerId, number>): readonly Disk[] {
   return disks.map(disk => {
-    const usedBytes = Math.min(disk.usedBytes, Math.round(pinnedBytes.get(disk.peer) ?? disk.usedBytes))
-    return { ...disk, usedBytes, garbageBytes: disk.garbageBytes + disk.usedBytes - usedBytes }
+    const repoBytes = disk.usedBytes + disk.garbageBytes
+    const usedBytes = Math.min(repoBytes, Math.round(pinnedBytes.get(disk.peer) ?? disk.usedBytes))
+    return { ...disk, usedBytes, garbageBytes: repoBytes - usedBytes }
   })
 }
 

@@ -7,7 +7,7 @@ import type { CopiesView } from '../../copies/view.ts'
 import { type Candidate, isInService } from '../../placement/allocator.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { forecast, hasGain, type SizedSample, withoutStuckDisks } from './balance-forecast.ts'
-import { type BalanceRules, garbageOn, Leveller, sharesKubo } from './balance-plan.ts'
+import { type BalanceRules, garbageOn, Leveller, levelOf, sharesKubo } from './balance-plan.ts'
 import type { BalanceRecord } from './balance-record.ts'
 import type { Disk } from './balance-table.ts'
 import { Sample } from './sample.ts'
@@ -39,7 +39,7 @@ export interface Draft extends Survey {
 }
 
 interface DraftOptions extends Abortable {
-  /** Leaves out those of some disks that must not take part beside the others. */
+  /** Leaves out those of some disks that must not take part beside the others. It keeps the objects of the rest. */
   readonly restrict?: (disks: readonly Disk[]) => readonly Disk[]
 }
 
@@ -93,16 +93,23 @@ export class BalancePlanner {
    * Reads all pins, unless the disks are even. A disk that no move can bring to the level, such as a very large one that has all pins,
    * would keep the others from getting even. So if a balance of all disks gains nothing, one without those disks is tried.
    */
-  async draft(survey: Survey, { restrict = disks => disks, signal }: DraftOptions): Promise<Draft> {
+  async draft(survey: Survey, { restrict, signal }: DraftOptions): Promise<Draft> {
     const { disks, leftOut, rules } = survey
     const leveller = new Leveller(disks, rules)
     const { isEven } = leveller
     const { sample, ...found } = await this.#sample(leveller, isEven ? [] : this.#parts.pinset.list(), { signal })
     const draftOf = (some: readonly Disk[]): Draft => ({ ...survey, ...found, isEven, disks: some, after: forecast(some, sample, rules) })
-    const ofAll = draftOf(restrict(disks))
+    const ofAll = draftOf(restrict?.(disks) ?? disks)
     if (isEven || hasGain(ofAll.after)) return ofAll
-    const movable = withoutStuckDisks(disks, sample, rules)
-    const ofMovable = draftOf(restrict(movable))
+    let movable = withoutStuckDisks(disks, sample, rules)
+    let ofMovable = draftOf(restrict?.(movable) ?? movable)
+    // A disk may be able to take only from those that the restriction leaves out. Without it the level rises, and they become takers.
+    while (restrict && !hasGain(ofMovable.after)) {
+      const takers = takersAmong(ofMovable.disks)
+      if (takers.length === 0) break
+      movable = movable.filter(disk => !takers.includes(disk))
+      ofMovable = draftOf(restrict(movable))
+    }
     if (!hasGain(ofMovable.after)) return ofAll
     const reason = 'can neither take nor give enough copies to reach the share of the others'
     const stuck = disks.filter(disk => !movable.includes(disk)).map(({ peer }) => ({ peer, peerName: this.#parts.nameOf(peer), reason }))
@@ -151,6 +158,11 @@ export class BalancePlanner {
     }
     return sizes
   }
+}
+
+function takersAmong(disks: readonly Disk[]): readonly Disk[] {
+  const level = levelOf(disks)
+  return disks.filter(({ usedBytes, capacityBytes }) => usedBytes / capacityBytes < level)
 }
 
 /** Both sizes are absent if its Kubo has not answered. */
