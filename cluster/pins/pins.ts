@@ -147,9 +147,7 @@ export class Pins {
     if (call.expireInMs !== undefined || call.expireAt) await this.#parts.time.awaitClocks({ signal })
     // The size is looked up once for all attempts, because Kubo may take seconds.
     const size = scope === undefined || call.version === -1 ? null : await this.#sizeOf(cid, call)
-    // An upload has its set already.
-    using _set = call.isUploaded ? undefined : await this.sets.join('pins', cid)
-    return await this.#change<AgreedPin>(cid, { scope, signal, turn, isRemoval: false }, async before => {
+    return this.#change<AgreedPin>(cid, { scope, signal, turn, isRemoval: false }, async before => {
       const prepared = await this.#preparePin(cid, call, { before, size })
       const { operation } = prepared
       const answer = (version: number) => {

@@ -1,12 +1,13 @@
 /**
- * Forms the sets in which concurrent changes of pins travel. A call to Kubo, a message or a write costs far more than one further root in
+ * Forms the sets in which concurrent uploads and unpins travel. A call to Kubo, a message or a write costs far more than one further root in
  * it, and roots that begin at the same moment share each of them (`src/runtime/shared-step.ts`).
  *
  * A root that arrives while a set of its kind is in flight waits for the end of that set, and begins with all others that have come by
  * then. So a lone call waits for nothing, and sets grow with the load. A set is no transaction: each root has its own checks and outcome,
  * and one that falls behind goes on alone.
  *
- * Between distant members a set spends its time on round trips, not on processors, so there no set waits for another.
+ * Between distant members a set spends its time on round trips, not on processors, so there no set waits for another. Nor do pins by CID
+ * wait, because that gains nothing: those that arrive together share their entry, and each holder batches them.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { afterMicrotasks } from '../../src/runtime/shared-step.ts'
@@ -23,7 +24,7 @@ export interface Membership extends Disposable {
   readonly first: Cid
 }
 
-type Kind = 'uploads' | 'pins' | 'unpins'
+type Kind = 'uploads' | 'unpins'
 
 interface PinSet {
   readonly first: Cid
@@ -42,7 +43,7 @@ export class PinSets {
   readonly #kinds: Readonly<Record<Kind, SetSequence>>
 
   constructor(parts: PinSetsParts) {
-    this.#kinds = { uploads: new SetSequence(parts), pins: new SetSequence(parts), unpins: new SetSequence(parts) }
+    this.#kinds = { uploads: new SetSequence(parts), unpins: new SetSequence(parts) }
   }
 
   /** Resolves when the set of the root begins. @param options.isBrief see {@link extend} */

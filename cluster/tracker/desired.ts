@@ -7,6 +7,7 @@
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import { Semaphore } from '../../src/runtime/semaphore.ts'
 import type { Pause, Worker } from '../../src/runtime/worker.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Allocation } from '../state/indexes/group-rows.ts'
@@ -62,6 +63,8 @@ const readsMax = 3
  * that this peer is not working through an old part of the log.
  */
 const barrierValidMs = 250
+/** Removals for which other members read blocks at a time. A member refuses to verify many copies at once. */
+const verifiedMax = 4
 /** Number of recent removals that are remembered. */
 const removalsMax = 20_000
 /** An unpin waits this long for a check of the store. Then it is deferred, because new pins may need its slot. */
@@ -79,6 +82,7 @@ export class DesiredPins {
   readonly #parts: DesiredPinsParts
   /** CIDs whose removal this process has applied, and that the trash does not hold, with the barriers begun until then. */
   #removed = new Recent<Cid, number>(removalsMax)
+  readonly #verifications = new Semaphore(verifiedMax)
   #barriersBegun = 0
   #lastBarrier: { readonly number: number; readonly began: Moment; readonly ended: Moment } | undefined
   #tracker: DrivenTracker | undefined
@@ -180,6 +184,7 @@ export class DesiredPins {
       const { pin } = agreed
       if (pin === undefined) return await this.#isSpareWithoutPin(cid, { signal })
       if (pin.type === 'meta-pin') return true
+      using _slot = await this.#verifications.acquire({ signal })
       if (!(await this.isCompleteElsewhere(pin, { signal }))) return false
       // The pin may have come back to this peer while the others were reading, and this peer may have fallen behind meanwhile.
       await this.#readBarrier({ signal })
@@ -211,6 +216,7 @@ export class DesiredPins {
   async #isSpareWithoutPin(cid: Cid, options: Abortable): Promise<boolean> {
     const { oldVersions } = this.#parts
     const successors = await oldVersions.successorsOf(cid, options)
+    using _slot = successors.length > 0 ? await this.#verifications.acquire(options) : undefined
     if (await oldVersions.isNeeded(cid, successors, options)) return false
     if (successors.length === 0) return true
     // The old version may have been pinned again while the holders of the new ones were reading.

@@ -83,6 +83,8 @@ export interface TrackerSettings extends SchedulerSettings, ExecutorSettings, Re
 
 /** Pins that clients wait for run ten times as many at once as others, up to this number. */
 const awaitedMax = 100
+/** Unpins that run at a time. They share their calls to Kubo. */
+const unpinsMax = 32
 /** Time limit for Kubo to confirm a pin. It is below the 5 s that other peers wait for an answer. */
 const confirmMs = 3_000
 /** The longest wait for the operation of a renewed pin before its blocks are checked. */
@@ -131,7 +133,7 @@ export class KuboTracker implements Tracker {
       long: concurrentPins,
       stalled: stalledMax,
       lookup: lookupSlots.first,
-      unpin: 4
+      unpin: unpinsMax
     })
     const onUnreachable = (reason: string) => this.#presence.lost(reason)
     this.#tasks = tasks

@@ -61,7 +61,7 @@ const postponedMax = 1_000
 const retryMs = { min: 60_000, max: 3_600_000 } as const
 /** A proxy may answer with a whole web page. */
 const reasonMax = 200
-/** How long a caller waits for a verification. Its peer runs only a few unpins at a time, so it must not wait long. */
+/** How long a caller waits for a verification. Its peer has only a few copies verified at a time, so it must not wait long. */
 const verificationWaitMs = 3_000
 /** Concurrent verifications. Further requests are answered with no, and repeated by their peers. */
 const verificationsMax = 16

@@ -357,3 +357,24 @@ test('a move is work of the repair, unless no member has had the content; a pin 
   first.apply(of([a]), 6)
   assert.deepEqual(first.owners, ['acme/'])
 })
+
+test('of many moved copies, four at a time are verified, also after one has given up waiting', async () => {
+  const members = three()
+  const [first, second] = members
+  for (const member of members) member.apply(on([b]), 5)
+  second.hasPin = true
+  const mayEnd = Promise.withResolvers<void>()
+  let reads = 0
+  second.onRead = () => void reads++
+  // The barrier after the reading keeps a removal in its slot.
+  first.barrier = () => (reads > 0 ? mayEnd.promise : Promise.resolve())
+  const leaving = new AbortController()
+  const answers = Promise.allSettled(Array.from({ length: 10 }, (_, at) => first.desired.isSpare(cid, at === 4 ? leaving : {})))
+  await first.clock.advance(100)
+  assert.equal(reads, 4)
+
+  leaving.abort()
+  mayEnd.resolve()
+
+  assert.deepEqual([(await answers).filter(({ status }) => status === 'fulfilled').length, reads], [9, 9])
+})

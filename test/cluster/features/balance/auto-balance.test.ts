@@ -1,8 +1,9 @@
 /** What the simulation's profile `balances` does not reach: the setting, the advice, shared blocks and large samples. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { hidesRoom, withPinnedBytes, withProvenGivers } from '../../../../cluster/features/balance/auto-balance-rules.ts'
+import { hidesRoom, ofFullest, withPinnedBytes, withProvenGivers } from '../../../../cluster/features/balance/auto-balance-rules.ts'
 import { AutoBalanceSwitch } from '../../../../cluster/features/balance/auto-balance-switch.ts'
+import { BalancePlanner, type BalancePlannerParts } from '../../../../cluster/features/balance/balance-planner.ts'
 import type { AgreedBalance, Disk } from '../../../../cluster/features/balance/balance-table.ts'
 import { MovedCopies } from '../../../../cluster/features/balance/moved-copies.ts'
 import { lowerBoundOfSum } from '../../../../cluster/features/balance/pinned-space.ts'
@@ -119,4 +120,32 @@ test('a giver wants one collection once its old copies are unpinned, and gives n
   assert.equal(moved.wasInVain, true)
   state.reportSection.repoBytes += 11
   assert.equal(moved.wasInVain, false)
+})
+
+test('what a member has shown counts, also if the last balance seems to have left garbage there', () => {
+  const disks = [diskOf('a', 30, { garbageBytes: 40 }), diskOf('b', 25)]
+  const [fullest] = withPinnedBytes(disks, ofFullest(disks, new Map([['a' as PeerId, 65]])))
+  assert.deepEqual([fullest?.usedBytes, fullest?.garbageBytes], [65, 5])
+})
+
+test('a large disk that has all pins of the crowded member does not keep the small ones from taking them', async () => {
+  const disks = [diskOf('crowded', 80), diskOf('a', 20), diskOf('b', 20), diskOf('large', 100, { capacityBytes: 2_000 })]
+  const heldBy = (count: number, ...allocations: string[]) =>
+    Array.from({ length: count }, (_, at) => {
+      const cid = testCid(`${allocations} ${at}`)
+      return { ...examplePin, cid, type: 'pin', metadata: {}, replicationMin: 2, replicationMax: 2, allocations }
+    })
+  const pins = [...heldBy(40, 'crowded', 'large'), ...heldBy(10, 'a', 'b')]
+  const view = { read: async () => ({ exceptions: new Map(pins.map(({ cid }) => [cid, { size: 2 }])) }) }
+  const parts = { pinset: { list: () => streamOf(pins) }, view, nameOf: String }
+  const planner = new BalancePlanner(parts as unknown as BalancePlannerParts, { isFilling: false }) // all that a draft uses
+  const candidates = disks.map(({ peer }) => ({ id: peer, isAlive: true, freeBytes: 1e9 }))
+  const restrict = (some: readonly Disk[]) => withProvenGivers(some, new Set(['crowded' as PeerId]))
+
+  const { after } = await planner.draft({ disks, leftOut: [], rules: { candidates, movesSince: 0, isFilling: false } }, { restrict })
+
+  assert.deepEqual(
+    after.map(({ peer, movedBytes }) => `${peer} ${movedBytes}`),
+    ['crowded -40', 'a 20', 'b 20']
+  )
 })
