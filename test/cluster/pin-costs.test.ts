@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { decodeMessage } from '../../cluster/consensus/codec.ts'
+import { RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
 import { keyText } from '../../cluster/state/store/keys.ts'
 import type { Store } from '../../cluster/state/store/store.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
@@ -20,6 +21,7 @@ const pins = 60
 const periodic = /^message (heartbeat|health)/
 /** For three peers together. */
 const bounds: Counts = {
+  entry: 1,
   'message append': 2,
   'message append_reply': 2,
   'message commit': 2,
@@ -80,6 +82,7 @@ test('32 concurrent uploads share every step but the lookup at each holder', asy
   // With the `add` itself, an upload has fewer than three calls to Kubo.
   assert.ok(sumOf(/^Kubo/) >= 1 && sumOf(/^Kubo/) < 2, steps)
   assert.ok(sumOf(/^call|^message (append|commit)/) < 1 && sumOf(/^synced write/) < 0.3, steps)
+  assert.ok(sumOf(/^entry/) > 0 && sumOf(/^entry/) < 0.2, steps)
 })
 
 /** Background work adds a fraction of a step to each pin, so only a whole further step fails. */
@@ -121,6 +124,7 @@ async function costsOf(
   }
   steps.length = 0
   const messages = t.mock.method(MemoryRpc.prototype, 'send').mock
+  const entries = t.mock.method(RaftConsensus.prototype, 'propose').mock
   const calls = t.mock.method(MemoryRpc.prototype, 'call').mock
   const kuboCalls = t.mock.method(FakeKubo.prototype as unknown as { answer(path: string): void }, 'answer').mock // it is protected
 
@@ -133,6 +137,7 @@ async function costsOf(
 
   for (const [to, channel, payload] of messages.calls.map(call => call.arguments))
     steps.push(`message ${channel === 'raft' ? decodeMessage(payload, { from: to, to }).type : channel}`)
+  steps.push(...entries.calls.map(() => 'entry'))
   for (const call of calls.calls) steps.push(`call ${call.arguments[1]}`)
   for (const call of kuboCalls.calls) steps.push(`Kubo ${call.arguments[0].replace(/^\/api\/v0\/|\?.*/g, '')}`)
   const kinds = Map.groupBy(steps, name => name)

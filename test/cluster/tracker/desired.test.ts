@@ -370,7 +370,7 @@ test('of many moved copies, four at a time are verified, also after one has give
   first.barrier = () => (reads > 0 ? mayEnd.promise : Promise.resolve())
   const leaving = new AbortController()
   const answers = Promise.allSettled(Array.from({ length: 10 }, (_, at) => first.desired.isSpare(cid, at === 4 ? leaving : {})))
-  await first.clock.advance(100)
+  for (let turns = 0; turns < 10; turns++) await first.clock.advance(0)
   assert.equal(reads, 4)
 
   leaving.abort()
