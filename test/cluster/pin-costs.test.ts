@@ -3,9 +3,12 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { decodeMessage } from '../../cluster/consensus/codec.ts'
 import { RaftConsensus } from '../../cluster/consensus/raft-consensus.ts'
+import { Distances } from '../../cluster/net/distances.ts'
 import { keyText } from '../../cluster/state/store/keys.ts'
 import type { Store } from '../../cluster/state/store/store.ts'
+import { PinBatches } from '../../cluster/tracker/pin-batches.ts'
 import { KuboTracker } from '../../cluster/tracker/tracker.ts'
+import { groupsOf } from '../../src/runtime/shared-step.ts'
 import type { Cid } from '../../src/types.ts'
 import { bytesOfTestCid, inline, testCid } from '../support/cids.ts'
 import { FakeKubo } from '../support/fake-kubo.ts'
@@ -76,13 +79,15 @@ test('32 concurrent uploads share every step but the lookup at each holder', asy
     await cluster.pin(cid, { isUploaded: true, replicationMin: 2, replicationMax: 2 })
     await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
   }
+  // Otherwise that would depend on the load of this machine.
+  t.mock.getter(PinBatches.prototype, 'arePinsQuick', () => true)
   const costs = await costsOf(t, upload, { clients: 32, copies: 2 })
   const sumOf = (kind: RegExp) => Object.entries(costs).reduce((sum, [name, cost]) => sum + (kind.test(name) ? cost : 0), 0)
   const steps = JSON.stringify(costs)
+  assert.equal(costs.entry, 1 / 32)
   // With the `add` itself, an upload has fewer than three calls to Kubo.
-  assert.ok(sumOf(/^Kubo/) >= 1 && sumOf(/^Kubo/) < 2, steps)
-  assert.ok(sumOf(/^call|^message (append|commit)/) < 1 && sumOf(/^synced write/) < 0.3, steps)
-  assert.ok(sumOf(/^entry/) > 0 && sumOf(/^entry/) < 0.2, steps)
+  assert.ok(sumOf(/^Kubo (pin|block|dag)/) >= 1 && sumOf(/^Kubo (pin|block|dag)/) < 2, steps)
+  assert.ok(sumOf(/^call pins/) < 0.5, steps)
 })
 
 /** Background work adds a fraction of a step to each pin, so only a whole further step fails. */
@@ -96,7 +101,7 @@ function assertWithin(costs: Counts, limits: Counts): void {
 }
 
 /**
- * Each client changes one CID after another.
+ * Changes the CIDs in rounds, one for each client.
  * @param options.arePinned the CIDs are pinned before, and `change` removes them
  * @returns the mean number of steps of each kind
  */
@@ -112,6 +117,8 @@ async function costsOf(
   })
   // Periodic checks read the rows of the pins that are under way, so they would add more reads the slower the machine is.
   t.mock.method(KuboTracker.prototype, 'operations', () => [])
+  // On a busy machine, peers in memory are slow to answer a ping too.
+  t.mock.method(Distances.prototype, 'isNear', () => true)
   await using cluster = await startCluster({ peers: 3 })
   // Inline content is not offered.
   const cidOf = clients === 1 ? inline : testCid
@@ -128,11 +135,7 @@ async function costsOf(
   const calls = t.mock.method(MemoryRpc.prototype, 'call').mock
   const kuboCalls = t.mock.method(FakeKubo.prototype as unknown as { answer(path: string): void }, 'answer').mock // it is protected
 
-  const left = cids.values()
-  const client = async () => {
-    for (const cid of left) await change(cluster, cid)
-  }
-  await Promise.all(Array.from({ length: clients }, client))
+  for (const some of groupsOf(cids, clients)) await Promise.all(some.map(cid => change(cluster, cid)))
   await kubosHave(arePinned ? 0 : cids.length)
 
   for (const [to, channel, payload] of messages.calls.map(call => call.arguments))

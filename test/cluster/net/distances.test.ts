@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Distances } from '../../../cluster/net/distances.ts'
+import type { Rpc } from '../../../cluster/net/rpc.ts'
+import type { PeerId } from '../../../src/types.ts'
+import { ManualClock } from '../../support/manual-clock.ts'
+
+const other = 'other' as PeerId
+
+function world(roundTripMs: number) {
+  const clock = new ManualClock()
+  const link = { roundTripMs, isUp: true, servesPings: true, pings: 0, reconnect() {} }
+  const rpc = {
+    self: 'self',
+    handle() {},
+    isConnected: () => link.isUp,
+    onConnection: (listener: (peer: PeerId) => void) => void (link.reconnect = () => listener(other)),
+    async call() {
+      link.pings++
+      await clock.sleep(link.roundTripMs)
+      return link.servesPings ? new Uint8Array() : Promise.reject(new Error('unknown method'))
+    }
+  }
+  const distances = new Distances({ rpc: rpc as unknown as Rpc, clock }) // all that it uses
+  distances.start()
+  /** Asks every 10 ms for a second. */
+  const isNearInTheEnd = async () => {
+    for (let count = 0; count < 100; count++) {
+      distances.areNear([other])
+      await clock.advance(10)
+    }
+    return distances.areNear([other])
+  }
+  return { link, isNearInTheEnd }
+}
+
+test('a member is near after one quick answer, until its connection changes', async () => {
+  const { link, isNearInTheEnd } = world(1)
+  assert.deepEqual([await isNearInTheEnd(), link.pings], [true, 1])
+  link.roundTripMs = 80
+  assert.ok(await isNearInTheEnd())
+  link.reconnect()
+  assert.deepEqual([await isNearInTheEnd(), link.pings], [false, 2])
+})
+
+test('a member that was only busy is pinged again', async () => {
+  const { link, isNearInTheEnd } = world(30)
+  assert.equal(await isNearInTheEnd(), false)
+  link.roundTripMs = 1
+  assert.ok(await isNearInTheEnd())
+})
+
+test('a member of the last release is never near, and one that is away does not count', async () => {
+  const { link, isNearInTheEnd } = world(1)
+  link.servesPings = false
+  assert.deepEqual([await isNearInTheEnd(), link.pings], [false, 1])
+  link.isUp = false
+  assert.ok(await isNearInTheEnd())
+})
