@@ -26,7 +26,7 @@ import { untilSpace } from './disk-space.ts'
 import { foreignPins } from './foreign-pins.ts'
 import { type PeerSettings, peerSettings } from './peer-settings.ts'
 import { SecretFile } from './secret-file.ts'
-import { type DoorSettings, serverSettings, servesMembersPort } from './server-settings.ts'
+import { type ServerSettings, serverSettings, servesMembersPort } from './server-settings.ts'
 import { Timing } from './timing.ts'
 import { isBug, UncaughtErrors } from './uncaught-errors.ts'
 import { Webhook } from './webhook.ts'
@@ -122,7 +122,7 @@ const restartWindowMs = 600_000
 interface PeerRun {
   readonly config: Config
   readonly log: Log
-  readonly servers: DoorSettings
+  readonly servers: ServerSettings
   readonly dataFolder: string
   readonly uncaught: UncaughtErrors
 }

@@ -8,14 +8,14 @@ import type { Multiaddr } from '../../src/types.ts'
 import { type Config, rows } from '../config/config.ts'
 import { inHome } from '../config/environment.ts'
 
-export type DoorSettings = Parameters<typeof openServers>[1]
+export type ServerSettings = Parameters<typeof openServers>[1]
 
 /**
  * A server without a section in the file stays closed.
  *
  * @param folder of the peer, to which paths in the configuration are relative
  */
-export function serverSettings(config: Config, folder: string): DoorSettings {
+export function serverSettings(config: Config, folder: string): ServerSettings {
   const {
     api: { restapi, ipfsproxy, pinsvcapi, gateway },
     ipfsConnector: { ipfshttp },

@@ -4,7 +4,7 @@ import { openStartupServers } from '../../proxy/servers.ts'
 import { messageOf } from '../../src/errors.ts'
 import { aborted, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
-import type { DoorSettings } from './server-settings.ts'
+import type { ServerSettings } from './server-settings.ts'
 
 /**
  * @param options.reason called for each request
@@ -12,7 +12,7 @@ import type { DoorSettings } from './server-settings.ts'
  * @returns disposal closes the port, so that the real REST server can bind it
  */
 export function startupServer(
-  settings: DoorSettings,
+  settings: ServerSettings,
   { reason, log, startsWithinMs = null }: { readonly reason: () => string; readonly log: Log; readonly startsWithinMs?: number | null }
 ): AsyncDisposable {
   const tasks = new Tasks(logFailures(log))

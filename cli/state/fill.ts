@@ -322,7 +322,7 @@ class Filler {
       const polled = isStalled ? open : open.slice(0, polledPins)
       if (await this.#poll(polled)) [stalls, sinceMs] = [0, clock.monotonicMs()]
       else if (isStalled) {
-        await this.#mend(open, ++stalls)
+        await this.#resend(open, ++stalls)
         sinceMs = clock.monotonicMs()
       }
       open = open.filter(isOpen)
@@ -360,7 +360,7 @@ class Filler {
   }
 
   /** Sends what a garbage collection has taken, and gives up pins that do not get on. */
-  async #mend(jobs: readonly Job[], stalls: number): Promise<void> {
+  async #resend(jobs: readonly Job[], stalls: number): Promise<void> {
     const written = await this.#send(jobs.filter(({ peer }) => !this.#failed.has(peer as PeerId))) // `#place` has chosen it
     for (const job of jobs.filter(isOpen)) {
       const copies = [...job.copies.values()]

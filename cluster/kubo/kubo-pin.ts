@@ -8,7 +8,7 @@ export interface KuboPin {
 
 export interface NamedPin extends KuboPin {
   readonly name: string
-  /** Kubo does not announce the root to the network at once, whatever its settings say. */
+  /** Kubo does not announce the root to the network at once. With `Import.FastProvideDAG` it still announces the blocks, as its operator has asked. */
   readonly isQuiet?: boolean
 }
 

@@ -107,7 +107,8 @@ export class ReplicationChanges {
     if (own.length === 0) return undefined
     // An operator who names an owner uses the ids that operators see.
     const seen = scope === undefined || owner !== undefined ? own : asSeen(own, scope.prefix)
-    const named = own.filter((request, at) => matched?.includes(requestId(seen[at] ?? request)) ?? true)
+    const ids = matched && new Set(matched)
+    const named = own.filter((request, at) => ids?.has(requestId(seen[at] ?? request)) ?? true)
     // A running deploy waits for the copies that its staged request has asked for.
     const differing = named.filter(request => !isStaged(request) && (request.replicationMin !== min || request.replicationMax !== max))
     const fateOf = ({ name }: PinRequest): keyof Selection => {

@@ -16,7 +16,7 @@ import { type KuboPin, type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { OriginPeerings } from '../kubo/origin-peerings.ts'
 import type { PinNames } from '../kubo/pin-names.ts'
 import { Announcements } from './announcements.ts'
-import { Lookups } from './lookups.ts'
+import { Lookups, lookupValidMs } from './lookups.ts'
 import { OfferedPins } from './offered-pins.ts'
 import type { AttemptEvent, Operation } from './operation.ts'
 import type { PartialCopies } from './partial-copies.ts'
@@ -254,7 +254,8 @@ export class Executor {
     const { signal, waiter, predecessor } = options
     const { kubo, queue, updates, clock } = this.#parts
     const pipelines = pin.mode === 'recursive' ? this.#parts.pipelines?.() : undefined
-    const isOffered = await this.offered.take(pin.cid, { signal })
+    const offer = await this.offered.take(pin.cid, { signal })
+    const isOffered = offer === true
     const announced = pipelines?.takeAnnounced(pin.cid)
     this.#adding.add(pin.cid)
     try {
@@ -273,8 +274,9 @@ export class Executor {
       )
         return
       signal.throwIfAborted()
-      // An aborted batch may have pinned it.
-      if (isBatched && (await kubo.hasPin(pin, { signal }))) return
+      // An aborted batch may have pinned it, or a person while its blocks were being stored.
+      const mayBePinned = isBatched || (offer !== undefined && clock.monotonicMs() - missingMs > lookupValidMs)
+      if (mayBePinned && (await kubo.hasPin(pin, { signal }))) return
       const pinAdd = (call: FetchOptions) => this.#fetch(pin, { ...options, ...call })
       const hasPin = () => kubo.hasPin(pin, { signal })
       await this.batches.measure(() =>

@@ -36,10 +36,10 @@ export class OfferedPins {
     return { onStored: () => void (offer.storedMs = this.#clock.monotonicMs()), [Symbol.dispose]: resolve }
   }
 
-  /** Whether Kubo has just stored all blocks of the pin. An offer counts for one attempt. */
-  async take(root: Cid, { signal }: Abortable): Promise<boolean> {
+  /** An offer counts for one attempt. @returns whether Kubo has just stored all blocks of the pin; `undefined` without an offer */
+  async take(root: Cid, { signal }: Abortable): Promise<boolean | undefined> {
     const offer = this.#offers.get(root)
-    if (offer === undefined) return false
+    if (offer === undefined) return undefined
     this.#offers.delete(root)
     if (offer.storedMs === undefined) await sleepUnlessWoken(this.#clock, waitMs, { woken: offer.ended, signal })
     return offer.storedMs !== undefined && this.#clock.monotonicMs() - offer.storedMs < validMs

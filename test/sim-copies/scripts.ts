@@ -62,7 +62,11 @@ export const scripts: Scripts = {
     }
     await Promise.all(set.map(({ cid }) => peerA.pin(cid, { ...everywhere, isUploaded: true }))).finally(() => (a.lagMs = 0))
     const lost = set.find(({ cid }) => world.log.pins.get(cid)?.replicationMin !== -1)
-    if (lost) world.fail('a pin ends only if it is unpinned or has expired', `the upload of ${lost.cid} was acknowledged with its set, and not agreed`)
+    if (lost)
+      world.fail(
+        'a pin ends only if it is unpinned or has expired',
+        `the upload of ${lost.cid} was acknowledged with its set, and not agreed`
+      )
   },
   async 'unpin and pin while the only holder lags'({ world, content: { cid }, a, peerB, pause }) {
     await peerB.pin(cid, onlyOn(a))

@@ -23,6 +23,8 @@ export interface S3Settings {
   readonly sessionToken: string | undefined
 }
 
+const endOfListing = /<\/ListBucketResult>\s*$/
+
 interface Call extends Abortable {
   readonly method: 'GET' | 'PUT' | 'DELETE'
   /** Without it, the call is about the bucket. */
@@ -114,7 +116,7 @@ export class S3Target implements Target {
       const xml = answer.body.toString()
       const notS3 = () => new TargetError('failed', `${this.#server} does not list ${this.location} as S3 does: check AWS_ENDPOINT_URL`)
       // A listing that is taken for whole although it is not would make prune delete the blocks of the snapshots that it omits.
-      if (!/<\/ListBucketResult>\s*$/.test(xml)) throw notS3()
+      if (!endOfListing.test(xml)) throw notS3()
       for (const [, entry = ''] of xml.matchAll(/<Contents>(.*?)<\/Contents>/gs)) {
         const [key, bytes, modifiedMs] = [
           textOf(entry, 'Key'),
@@ -164,7 +166,7 @@ export class S3Target implements Target {
       try {
         const answer = await this.#sendOnce(call)
         this.#hasAnswered = true
-        if (!isTransient(answer) || attempt >= attemptsMax) return answer
+        if (!(isTransient(answer) || isBrokenListing(call, answer)) || attempt >= attemptsMax) return answer
         waitMs = Math.max(waitMs, 1_000 * Number(answer.headers['retry-after']) || 0)
       } catch (error) {
         call.signal?.throwIfAborted()
@@ -251,6 +253,13 @@ function isTransient(answer: Answer): boolean {
   const { status, code } = answer
   if (isFull(answer) || status === 501) return false
   return status >= 500 || status === 429 || status === 408 || /^(RequestTimeout|BadDigest|ConditionalRequestConflict)$/.test(code)
+}
+
+/** AWS may break off a listing after it has sent status 200. An answer that never began as one is not worth repeating. */
+function isBrokenListing({ query }: Call, { status, body }: Answer): boolean {
+  if (status !== 200 || query?.['list-type'] === undefined) return false
+  const xml = body.toString()
+  return /<ListBucketResult|<Error>/.test(xml) && !endOfListing.test(xml)
 }
 
 function* piecesOf(bytes: Uint8Array): Iterable<Uint8Array> {

@@ -198,6 +198,13 @@ test('each failure is one sentence without a secret, and none is taken for a mis
   }
 })
 
+test('a listing that breaks off after status 200 is asked for again', async () => {
+  const page = '<ListBucketResult><IsTruncated>false</IsTruncated>'
+  await using server = await scripted(text(page), error(200, 'InternalError'), text(`${page}</ListBucketResult>`))
+  await using target = server.open()
+  assert.deepEqual([await namesIn(target, ''), server.requests.length], [[], 3])
+})
+
 test('the variables give the address of the bucket, and mistakes in them or in the target are refused without repeating them', () => {
   const urlOf = (variables: Record<string, string>, bucket = 'b') => s3SettingsOf(`s3://${bucket}`, { ...key, ...variables }).bucketUrl
   assert.equal(urlOf({ AWS_DEFAULT_REGION: '"eu-west-1"\n' }), 'https://b.s3.eu-west-1.amazonaws.com')
