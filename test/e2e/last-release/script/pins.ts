@@ -6,7 +6,9 @@ export const uploads: Chapter = {
   steps: [
     run('add a.txt'),
     run('add a.txt --name again --json'),
-    run("add b.txt 'with space.txt' empty.txt --rmin 1 --rmax 2 --meta team=web --wait=all"),
+    run('add b.txt --rmin 1 --rmax 2 --meta team=web --wait=all'),
+    // Which of several small files share their holders depends on timing, so these go to all members.
+    run("add 'with space.txt' empty.txt --rmin 1 --rmax 3 --meta team=web --wait=all"),
     run('add large.bin --cid-version 1 -Q --expire-at 2090-01-01T00:00:00Z', { peer: 1 }),
     run('add -r site --name site', { isUnordered: true }),
     run('add -r -H site -Q --allocations peer-2 --rmin 1 --rmax 1'),
