@@ -25,6 +25,8 @@ export class Load {
   readonly localReads: LocalRead[] = []
   /** Names of pins that a peer has refused for certain. */
   readonly denied = new Set<string>()
+  /** The peer at which each pin was requested, by the pin's name. */
+  readonly origins = new Map<string, string>()
   readonly refused = new Map<string, number>()
   readonly unknown = new Map<string, number>()
   acknowledged = 0
@@ -72,6 +74,7 @@ export class Load {
   /** Pins under a name of its own, and writes down what came of it. */
   pin(peer: string, client: Client, cid: Cid, signal: AbortSignal): Promise<Answer> {
     const name = `${this.#names++}`
+    this.origins.set(name, peer)
     return this.#record({ key: cid, peer, kind: 'pin', name }, () => client.pin(cid, name, signal))
   }
 

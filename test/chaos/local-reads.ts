@@ -1,6 +1,7 @@
 /**
  * What is promised of every read, also of a local one: on one peer, a CID never goes back, whichever client asks and however often the peer was killed in
- * between; one's own acknowledged write is seen; and one version is one pin, everywhere and for ever. With etcd, pins of several CIDs may share a version.
+ * between; one's own acknowledged write is seen; and one version of a CID is one pin, everywhere and for ever. Pins of several CIDs share a
+ * version if they were agreed together. With Raft, only the calls at one peer are, so two pins of one version from different peers show two logs.
  */
 
 import type { Engine } from './etcd.ts'
@@ -23,13 +24,19 @@ export interface VersionedPin {
   readonly version: number
 }
 
+interface Calls {
+  /** Names of the pins that were refused for certain. */
+  readonly denied: ReadonlySet<string>
+  /** The peer at which each pin was requested, by the pin's name. */
+  readonly origins: ReadonlyMap<string, string>
+  readonly engine?: Engine
+}
+
 /** @returns one sentence for each promise that is broken, at most ten */
-export function brokenPromises(
-  localReads: readonly LocalRead[],
-  { denied, engine = 'raft' }: { readonly denied: ReadonlySet<string>; readonly engine?: Engine }
-): string[] {
+export function brokenPromises(localReads: readonly LocalRead[], { denied, origins, engine = 'raft' }: Calls): string[] {
   const broken: string[] = []
   const nameOf = new Map<string, string>()
+  const firstOfEntry = new Map<number, string>()
   const floors = new Map<string, number>()
   const events = localReads.flatMap(read => [
     { ms: read.calledAt, isCall: true, read },
@@ -50,10 +57,14 @@ export function brokenPromises(
     before.delete(read)
     for (const { name, version } of [pin, ended].filter(seen => seen != null)) {
       if (denied.has(name)) broken.push(`${peer} has pin ${name} of ${key}, which it was said would not happen`)
-      const slot = engine === 'etcd' ? `${version} of ${key}` : String(version)
+      const slot = `${version} of ${key}`
       const first = nameOf.get(slot) ?? name
       nameOf.set(slot, first)
       if (first !== name) broken.push(`version ${slot} is pin ${first}, and on ${peer} it is pin ${name}`)
+      const sibling = firstOfEntry.get(version) ?? name
+      firstOfEntry.set(version, sibling)
+      if (engine === 'raft' && first === name && origins.get(sibling) !== origins.get(name))
+        broken.push(`version ${version} is pin ${sibling}, and on ${peer} it is pin ${name}, which another peer was asked for`)
     }
     // A pin counts twice its version, its end one more: what is not there must have ended after the latest that was.
     const seen = pin ?? ended

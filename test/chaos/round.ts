@@ -248,7 +248,7 @@ class Round {
         this.unexplained.push(key, ...describe(operations).map(line => `  ${line}`))
       }
     }
-    this.#violations.push(...brokenPromises(load.localReads, { denied: load.denied, engine: this.#settings.engine }))
+    this.#violations.push(...brokenPromises(load.localReads, { denied: load.denied, origins: load.origins, engine: this.#settings.engine }))
   }
 
   /** All peers have the same pins, and say so of every CID of the history. */
