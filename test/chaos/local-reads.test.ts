@@ -37,7 +37,7 @@ describe('what every read must show', () => {
   }
 
   test('with Raft, pins of several CIDs share a version only if one peer was asked for them', () => {
-    const beside = name => [seen(0, a), seen(2, { name, version: a.version }, { key: 'other' })]
+    const beside = (name: string) => [seen(0, a), seen(2, { name, version: a.version }, { key: 'other' })]
     assert.deepEqual(brokenPromises(beside('c'), { denied: none, origins }), [])
     assert.equal(brokenPromises(beside('b'), { denied: none, origins }).length, 1)
   })
