@@ -10,7 +10,7 @@ import { start } from '../support/command.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { settled } from '../support/settled.ts'
 
-// Covers: cli/backup, cli/commands/backup, cluster/features/backup
+// Covers: cli/backup, cli/commands/backup, cluster/features/backup, src/client
 
 test('a survivor that cannot become ready is backed up with a token, and its files are restored in a new cluster', async t => {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-survivor-'))
