@@ -3,7 +3,7 @@
  * it, and roots that begin at the same moment share each of them (`src/runtime/shared-step.ts`).
  *
  * A root that arrives while a set of its kind is in flight waits for the end of that set, and begins with all others that have come by
- * then. So a lone call waits for nothing, and sets grow with the load. A set is no transaction: each root has its own checks and outcome,
+ * then, or once they are many. So a lone call waits for nothing, and sets grow with the load. A set is no transaction: each root has its own checks and outcome,
  * and one that falls behind goes on alone.
  *
  * Between distant members a set spends its time on round trips, not on processors, so there no set waits for another. Nor do pins by CID
@@ -38,6 +38,8 @@ interface PinSet {
 
 /** A set holds up the next one for at most this time after its start. By then, what is left of it has stalled. */
 const flightMaxMs = 200
+/** A set of this many roots waits for no other. More would save little, and its holders can work beside those of the earlier set. */
+const fullSize = 32
 
 export class PinSets {
   readonly #kinds: Readonly<Record<Kind, SetSequence>>
@@ -71,6 +73,7 @@ class SetSequence {
     const set = this.#next ?? this.#open(cid)
     if (isBrief) set.brief.add(cid)
     const step = this.#beginStep(set)
+    if (set.steps === fullSize) afterMicrotasks(() => this.#start(set))
     await set.started.promise
     return step
   }

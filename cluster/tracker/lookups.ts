@@ -24,7 +24,8 @@ interface LookupResult {
 
 /** A pin that was missing this recently is not looked up again: a manual pin in between is unlikely. */
 export const lookupValidMs = 500
-const earlyMax = 16
+/** Enough for the sets of a few members. */
+const earlyMax = 256
 
 export class Lookups {
   readonly #parts: LookupsParts
@@ -41,6 +42,7 @@ export class Lookups {
 
   /** Begins the lookup of a CID that Kubo will probably have to pin. */
   lookUpEarly(cid: Cid): void {
+    if (this.#early.has(cid)) return
     const [oldest] = this.#early.keys()
     if (oldest !== undefined && this.#early.size >= earlyMax) this.invalidate(oldest)
     const result = this.#ask(cid, {}).catch(() => null)

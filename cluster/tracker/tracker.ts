@@ -444,13 +444,18 @@ export class KuboTracker implements Tracker {
   }
 
   lookUpEarly(cid: Cid): void {
+    if (!this.#startGroups.isActive && this.#scheduler.isNearlyIdle) this.#beginLookup(cid)
+  }
+
+  #beginLookup(cid: Cid): void {
     // Kubo has the pin of an upload, and only "not pinned" is reused.
-    if (this.#startGroups.isActive || this.#ownership.isProtected(cid)) return
-    if (this.#scheduler.isNearlyIdle && !this.hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
+    if (!this.#ownership.isProtected(cid) && !this.hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
   }
 
   expectBlocks(roots: readonly Cid[]): ArrivingBlocks & { readonly fetching: readonly Cid[] } {
     const { fetching = [], later = [] } = Object.groupBy(roots, root => (this.#executor.isAdding(root) ? 'fetching' : 'later'))
+    // With their lookups done, the roots of a set reach each further step together.
+    for (const root of later) this.#beginLookup(root)
     return { ...this.#executor.offered.expect(later), fetching }
   }
 

@@ -274,7 +274,7 @@ export class CommandRunner {
       pinTimeoutMs: this.#settings.pinTimeoutMs,
       isCustomer: caller !== undefined && caller.prefix !== '',
       exchange,
-      upstream: this.#parts.upstream.connect(),
+      connection: this.#parts.upstream.connectForUpload(),
       head: `POST ${call.path}?${query} HTTP/1.1\r\n${hasHost ? '' : 'Host: kubo\r\n'}${fields.join('')}`,
       toClient: this.#heads.response(head, ports) ?? (text => text),
       node: this.#parts.upstream,

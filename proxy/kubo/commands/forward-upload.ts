@@ -5,7 +5,6 @@
  *
  * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
-import type { Socket } from 'node:net'
 import { type ClusterError, isFault } from '../../../src/errors.ts'
 import { AbortScope, aborted } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PinOptions } from '../../../src/types.ts'
@@ -18,6 +17,7 @@ import { brokenChunk, lastChunk } from '../http/body.ts'
 import type { Exchange } from '../http/connection.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
+import type { UploadConnection } from '../http/upload-connection.ts'
 import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
 import type { UploadLease } from '../leases/upload-lease.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
@@ -33,8 +33,8 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   /** For the pin of each root. */
   readonly pin: PinOptions
   readonly exchange: Exchange
-  /** A connection to Kubo, for this upload alone. */
-  readonly upstream: Socket
+  /** The upload releases or destroys it. */
+  readonly connection: UploadConnection
   /** The request head for Kubo. It must announce a chunked body. */
   readonly head: string
   /** Translates Kubo's response head for the client. */
@@ -57,7 +57,7 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
-  const { upstream, exchange, signal, abandoned, archives, lease, tap } = parts
+  const { connection, exchange, signal, abandoned, archives, lease, tap } = parts
   const sent = sendBody(parts, () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives)))
   const roots = new KuboRoots(parts, { pin: parts.pin, isUnchecked: upload.isUnchecked, mayKeep: mayKeepRoots(upload, parts) })
   const rootOf = upload.rootFinder(sent.form)
@@ -70,7 +70,7 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
   const hasPinned = async (cid: Cid) => parts.meter?.refusal === undefined && (await isPinnedInKubo(parts, cid))
   const { response } = exchange
   const onEnd = { onSucceeded: () => lease?.onStored(), onFailed: (text: string) => lease?.permit?.onKuboError?.(text) }
-  const answer = new UploadAnswer({ upstream, response, signal, endBody: sent.cutOff, onLine, ...onEnd })
+  const answer = new UploadAnswer({ connection, response, signal, endBody: sent.cutOff, onLine, ...onEnd })
   try {
     await sendAnswer(upload, { ...parts, roots, onRoot, hasPinned }, answer, sent)
   } finally {
@@ -80,6 +80,8 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
       await roots.settle()
     }
     if (roots.hasLeftovers || !answer.isWhole) abandoned.take(answer, settle)
+    // The watch of an import ends only with its connection.
+    else if (answer.allowsReuse && sent.isWhole && archives === undefined) connection.release()
     else answer[Symbol.dispose]()
   }
 }
@@ -106,7 +108,8 @@ async function isPinnedInKubo({ node, signal }: ForwardParts, cid: Cid): Promise
  * as the call is over. Call it when Kubo has been sent the whole body.
  */
 async function endIfIncomplete(parts: ForwardParts, archives: ArchiveForm): Promise<void> {
-  const { api, node, upstream, pinTimeoutMs } = parts
+  const { api, node, pinTimeoutMs } = parts
+  const upstream = parts.connection.socket
   if (upstream.destroyed) return
   const closed = new AbortController()
   upstream.once('close', () => closed.abort())
@@ -137,7 +140,8 @@ interface SentBody {
  * Streams the body in chunks of its own, so that it decides where and how the body ends. Once Kubo has closed the connection, the rest is
  * discarded.
  */
-function sendBody({ exchange, call, upstream, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
+function sendBody({ exchange, call, connection, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
+  const upstream = connection.socket
   let hasEnded = false
   const send = (...pieces: readonly (string | Buffer)[]): void => {
     // What is sent in one turn leaves together. Kubo resets a connection on which bytes arrive after its error.
@@ -154,8 +158,8 @@ function sendBody({ exchange, call, upstream, head, meter, archives, tap, lease,
   }
   const sent = { form: formRootsOf({ exchange, call }), isWhole: false, cutOff: () => end(false) }
   send(head)
-  upstream.on('drain', () => exchange.resumeBody())
-  upstream.on('close', () => exchange.resumeBody())
+  connection.on('drain', () => exchange.resumeBody())
+  connection.on('close', () => exchange.resumeBody())
   exchange.consumeBody({
     content: received => {
       if (hasEnded || upstream.destroyed) return

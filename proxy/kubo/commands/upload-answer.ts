@@ -4,6 +4,7 @@ import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/life
 import { LineSplitter } from '../http/lines.ts'
 import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
 import type { ResponseWriter } from '../http/response-writer.ts'
+import type { UploadConnection } from '../http/upload-connection.ts'
 
 /** With this many lines waiting for the cluster, Kubo's answer is read no further. */
 const linesAhead = 256
@@ -15,7 +16,7 @@ const abandonedMax = 100
 const finishTimeoutMs = 600_000
 
 interface UploadAnswerParts {
-  readonly upstream: Socket
+  readonly connection: Pick<UploadConnection, 'socket' | 'on'>
   readonly response: ResponseWriter
   readonly signal: AbortSignal
   /** Called when the call is given up. It gives the body an end that Kubo will answer. */
@@ -33,6 +34,7 @@ export class UploadAnswer implements Disposable {
   readonly #upstream: Socket
   readonly #endBody: UploadAnswerParts['endBody']
   readonly #onLine: UploadAnswerParts['onLine']
+  readonly #parser: ResponseParser
   readonly #splitter = new LineSplitter()
   readonly #head = Promise.withResolvers<ResponseHead | null>()
   #chunks: Buffer[] = []
@@ -51,11 +53,11 @@ export class UploadAnswer implements Disposable {
   /** Why the connection or the call ended early. */
   error: unknown
 
-  constructor({ upstream, response, signal, endBody, onLine, onSucceeded, onFailed }: UploadAnswerParts) {
-    this.#upstream = upstream
+  constructor({ connection, response, signal, endBody, onLine, onSucceeded, onFailed }: UploadAnswerParts) {
+    this.#upstream = connection.socket
     this.#endBody = endBody
     this.#onLine = onLine
-    const parser = new ResponseParser({
+    this.#parser = new ResponseParser({
       head: head => {
         if (head.status === 100) response.sendContinue()
         if (head.status < 200) return
@@ -74,14 +76,14 @@ export class UploadAnswer implements Disposable {
         this.#ended.resolve()
       }
     })
-    parser.sent({ method: 'POST' })
-    upstream.on('data', (bytes: Buffer) => parser.read(bytes))
-    upstream.on('end', () => this.#end())
-    upstream.on('error', error => {
+    this.#parser.sent({ method: 'POST' })
+    connection.on('data', (bytes: Buffer) => this.#parser.read(bytes))
+    connection.on('end', () => this.#end())
+    connection.on('error', (error: Error) => {
       this.error = error
       this.#end()
     })
-    upstream.on('close', () => {
+    connection.on('close', () => {
       this.#end()
       this.#ended.resolve()
     })
@@ -115,6 +117,11 @@ export class UploadAnswer implements Disposable {
   /** The answer is whole, and Kubo reports no error in its trailer. */
   get isClean(): boolean {
     return this.isWhole && this.streamError() === undefined
+  }
+
+  /** Whether Kubo would take another request on this connection. */
+  get allowsReuse(): boolean {
+    return this.isClean && !this.#isRefusal && this.#parser.isIdle && !this.#parser.isClosing
   }
 
   streamError(): string | undefined {

@@ -16,6 +16,7 @@ import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import type { ProxyWaitLevel } from '../commands/context.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
+import { IdleConnections } from '../http/idle-connections.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import type { Header, ResponseWriter } from '../http/response-writer.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
@@ -23,8 +24,7 @@ import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { NamedCids } from '../leases/named-cids.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
 import type { KuboProfile } from './kubo-profile.ts'
-import { MemberConnections, memberConnection } from './member-connections.ts'
-import { MemberResponse } from './member-response.ts'
+import { type MemberConnection, MemberResponse, memberConnection } from './member-response.ts'
 import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead } from './relayed-request.ts'
 import type { ReplayableExchange } from './replayable-exchange.ts'
 
@@ -72,7 +72,7 @@ export class MemberRelay implements Disposable {
   readonly #parts: MemberRelayParts
   readonly #waitFor: () => ProxyWaitLevel
   readonly #failures: RateLimitedLine
-  readonly #connections = new MemberConnections()
+  readonly #connections = new IdleConnections<PeerId, MemberConnection>({ idleMs: 10_000 })
 
   constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: () => ProxyWaitLevel }) {
     this.#parts = parts

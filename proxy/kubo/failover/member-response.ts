@@ -1,6 +1,16 @@
 /** The response of another member's proxy, or of a Kubo, read no faster than it is used. */
+import type { Duplex } from 'node:stream'
 import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
-import type { MemberConnection } from './member-connections.ts'
+
+/** A connection to the proxy of a member, for one request at a time. */
+export interface MemberConnection {
+  readonly stream: Duplex
+  readonly reads: AsyncIterator<Buffer>
+}
+
+export function memberConnection(stream: Duplex): MemberConnection {
+  return { stream, reads: stream[Symbol.asyncIterator]() }
+}
 
 interface MemberResponseOptions {
   /** Called for `100 Continue`. */

@@ -10,8 +10,10 @@ import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
 import { Listeners } from '../../../src/runtime/listeners.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
 import { brokenChunk } from './body.ts'
+import { IdleConnections } from './idle-connections.ts'
 import { KuboAgent, KuboSocket, type KuboTarget } from './kubo-socket.ts'
 import { byteLinesOf } from './lines.ts'
+import { UploadConnection } from './upload-connection.ts'
 
 /** Maximum of a response that is read as a whole. */
 const replyBytesMax = 64 << 20
@@ -66,6 +68,8 @@ export class Upstream implements Disposable {
   /** Value of the `Host` header behind https, where one server may have many names. `null` keeps the header of the client. */
   readonly host: string | null
   readonly #outageListeners = new Listeners<[outage: ClusterError]>()
+  /** A reverse proxy in front of Kubo may close idle connections after a few seconds. */
+  readonly #idleUploads = new IdleConnections<KuboTarget, { readonly stream: Socket }>({ idleMs: 1_000 })
   #state: KuboState = 'up'
 
   /** @param node a multiaddress or a URL @throws ClusterError `invalid` */
@@ -114,6 +118,13 @@ export class Upstream implements Disposable {
     const socket = connectTls({ ...this.#target, servername: this.#tlsName, allowHalfOpen: true, ALPNProtocols: ['http/1.1'] } as never)
     closeWhenDead(socket)
     return socket
+  }
+
+  /** As {@link connect}, but it may be the connection of an upload that has just ended. */
+  connectForUpload(): UploadConnection {
+    // An idle socket may fail too, and then only closes.
+    const stream = this.#idleUploads.take(this.#target)?.stream ?? this.connect().on('error', () => {})
+    return new UploadConnection(stream, () => this.#idleUploads.keep(this.#target, { stream: stream.resume() }))
   }
 
   /**
@@ -261,6 +272,7 @@ export class Upstream implements Disposable {
 
   [Symbol.dispose](): void {
     this.#agent.destroy()
+    this.#idleUploads[Symbol.dispose]()
   }
 }
 

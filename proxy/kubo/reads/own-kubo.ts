@@ -1,8 +1,7 @@
 /** Asks the Kubo behind the proxy for a read whose response the proxy writes itself. */
 import type { Socket } from 'node:net'
 import type { ReadPermit } from '../../../src/api/read-permits.ts'
-import { memberConnection } from '../failover/member-connections.ts'
-import { MemberResponse } from '../failover/member-response.ts'
+import { MemberResponse, memberConnection } from '../failover/member-response.ts'
 
 interface OwnCall {
   /** The client's request head, as Kubo would get it. */

@@ -61,6 +61,14 @@ describe('the start of a set', () => {
     assert.deepEqual(clock.pendingMs, [])
   })
 
+  test('a set of 32 roots waits for no other', async () => {
+    const { begun, join } = world()
+    for (let number = 0; number < 32; number++) await join(number)
+    assert.equal(begun.size, 1)
+    await join(32)
+    assert.equal(begun.size, 33)
+  })
+
   test('between distant members no set waits', async () => {
     const { begun, join } = world({ areNear: false })
     for (const number of [1, 2]) await join(number)

@@ -60,7 +60,7 @@ test('after half a second, a failure, or a pin of our own, Kubo is asked again',
     () => void (world.nowMs += 501),
     () => void (world.isGone = false),
     () => world.lookups.invalidate(cid),
-    () => Array.from({ length: 16 }, (_, number) => world.lookups.lookUpEarly(inline(`other ${number}`)))
+    () => Array.from({ length: 256 }, (_, number) => world.lookups.lookUpEarly(inline(`other ${number}`)))
   ]
   for (const [number, change] of changes.entries()) {
     world.isGone = number === 1

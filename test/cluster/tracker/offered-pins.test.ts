@@ -21,6 +21,21 @@ test('they wait until their blocks are stored, and then share one call', async (
   assert.deepEqual([world.fake.pins.size, world.fake.count('pin/add')], [3, 1])
 })
 
+test('offered roots are looked up before their pins are agreed, and not again after that', async () => {
+  await using world = await TrackerWorld.open()
+  {
+    using arriving = world.tracker.expectBlocks(cids)
+    arriving.onStored()
+  }
+  await world.clock.sleep(100)
+  const lookups = world.fake.count('pin/ls')
+
+  for (const cid of cids) world.want(cid)
+
+  await until('the pins to end', () => [...world.tracker.operations()].length === 0)
+  assert.deepEqual([world.fake.pins.size, world.fake.count('pin/ls')], [3, lookups])
+})
+
 test('a write that hangs delays them by a second, and a manual pin that is made meanwhile stays', async () => {
   await using world = await TrackerWorld.open()
   using _arriving = world.tracker.expectBlocks(cids)

@@ -50,6 +50,39 @@ test('a folder named with a dot is one root', async () => {
   assert.deepEqual([...(await cluster.pinset()).keys()], [b])
 })
 
+test('an upload takes the connection of the last one, unless that has failed or Kubo closes it', async () => {
+  const ports: unknown[] = []
+  const added = says({ Name: 'x', Hash: a, Size: '1' })
+  const scripts: Record<string, Scripted> = {
+    added,
+    refused: (request, response) => void request.resume().on('end', () => response.writeHead(500).end('{"Message":"no"}')),
+    closing: (request, response, query) => added(request, response.setHeader('connection', 'close'), query),
+    dropped: (request, response, query) =>
+      added(
+        request,
+        response.on('finish', () => request.socket.destroySoon()),
+        query
+      )
+  }
+  await using kubo = await ScriptedKubo.start({
+    add(request, response, query) {
+      ports.push(request.socket.remotePort)
+      return scripts[query.get('pin-name') ?? '']?.(request, response, query)
+    }
+  })
+  await using proxy = await openTestIpfsProxy(await testCluster(), kubo)
+  const statuses = []
+
+  for (const name of ['added', 'added', 'refused', 'added', 'closing', 'dropped', 'added'])
+    statuses.push((await call(proxy, `add?pin-name=${name}`, { body: form('x') })).status)
+
+  assert.deepEqual(statuses, [200, 200, 500, 200, 200, 200, 200])
+  assert.deepEqual(
+    ports.map(port => [...new Set(ports)].indexOf(port)),
+    [0, 0, 0, 1, 1, 2, 3]
+  )
+})
+
 test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual((await rootsOf('pin=1', 'block/put', { Key: a, Size: 1 }, { Key: b, Size: 1 })).pinned, [a, b])
   assert.deepEqual((await rootsOf('pin=', 'dag/put', { Cid: { '/': a } })).pinned, [a])
