@@ -61,7 +61,7 @@ const deferMs = 20
 const readCallsMax = 2
 /** Keys in one read call. */
 const readKeysMax = 500
-/** A synchronous read that took longer had to wait for the disk, so for `asyncReadsMs` reads go to the thread pool. */
+/** A synchronous read that took longer has probably waited for the disk, so for `asyncReadsMs` reads go to the thread pool. */
 const slowReadMs = 5
 const asyncReadsMs = 1_000
 
@@ -89,6 +89,8 @@ export class GroupCommitStore implements Store {
   /** The latest deferrable write. */
   #lastDeferred: Promise<void> | undefined
   #asyncReadsUntilMs = Number.NEGATIVE_INFINITY
+  /** As of the last slow read. */
+  #usage = process.resourceUsage()
   /** Ends the wait for an urgent write. */
   #endDeferral: (() => void) | undefined
   #writing: Promise<void> | undefined
@@ -139,7 +141,7 @@ export class GroupCommitStore implements Store {
     if (this.#binding.getNow && startMs >= this.#asyncReadsUntilMs) {
       const value = this.#getNow(key)
       const endMs = performance.now()
-      if (endMs - startMs > slowReadMs) this.#asyncReadsUntilMs = endMs + asyncReadsMs
+      if (endMs - startMs > slowReadMs && !this.#wasOnlyPreempted()) this.#asyncReadsUntilMs = endMs + asyncReadsMs
       return value
     }
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array | undefined>()
@@ -150,6 +152,15 @@ export class GroupCommitStore implements Store {
       queueMicrotask(() => void this.#read())
     }
     return promise
+  }
+
+  /** On a busy machine a read is also slow if the process loses its processor, and the thread pool would only add to the load. */
+  #wasOnlyPreempted(): boolean {
+    const before = this.#usage
+    this.#usage = process.resourceUsage()
+    const { fsRead, majorPageFault, involuntaryContextSwitches } = this.#usage
+    const hasReadDisk = fsRead > before.fsRead || majorPageFault > before.majorPageFault
+    return !hasReadDisk && involuntaryContextSwitches > before.involuntaryContextSwitches
   }
 
   async *rows(range: Range, options?: RowsOptions): AsyncIterable<Row> {

@@ -128,28 +128,38 @@ test('rows of a store that could not write what waited are an error, never a lis
   ])
 })
 
-test('a synchronous read that waits for the disk moves reads to the thread pool for a while', async t => {
-  const asked: string[] = []
-  let nowMs = 0
-  t.mock.method(performance, 'now', () => nowMs)
-  const binding = bindingOf(async () => {}, {
-    getNow() {
-      asked.push('here')
-      nowMs += 6
-      return undefined
-    },
-    async getMany(keys) {
-      asked.push('there')
-      return keys.map(() => undefined)
-    }
+for (const [title, counters, second] of [
+  ['waits for the disk moves reads to the thread pool for a while', ['fsRead', 'involuntaryContextSwitches'], 'there'],
+  ['waits for a mapped page does the same', ['majorPageFault', 'involuntaryContextSwitches'], 'there'],
+  ['is slow for an unknown reason does the same', [], 'there'],
+  ['is slow because the process was preempted does not', ['involuntaryContextSwitches'], 'here']
+] as const) {
+  test(`a synchronous read that ${title}`, async t => {
+    const asked: string[] = []
+    let nowMs = 0
+    const usage = process.resourceUsage()
+    t.mock.method(performance, 'now', () => nowMs)
+    t.mock.method(process, 'resourceUsage', () => ({ ...usage }))
+    const binding = bindingOf(async () => {}, {
+      getNow() {
+        asked.push('here')
+        nowMs += 6
+        for (const counter of counters) usage[counter]++
+        return undefined
+      },
+      async getMany(keys) {
+        asked.push('there')
+        return keys.map(() => undefined)
+      }
+    })
+    await using store = new GroupCommitStore(binding)
+    await store.get(bytes('a'))
+    await store.get(bytes('a'))
+    nowMs += 1_000
+    await store.get(bytes('a'))
+    assert.deepEqual(asked, ['here', second, 'here'])
   })
-  await using store = new GroupCommitStore(binding)
-  await store.get(bytes('a'))
-  await store.get(bytes('a'))
-  nowMs += 1_000
-  await store.get(bytes('a'))
-  assert.deepEqual(asked, ['here', 'there', 'here'])
-})
+}
 
 test('a long list reads its next page ahead, and is closed once that read has ended', async () => {
   const calls: string[] = []
