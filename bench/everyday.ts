@@ -3,14 +3,20 @@
  * members keep two copies, and are called in turn, as by a balancer. Kubos are real, and have their default settings but for
  * `Datastore.HashOnRead`. Pins by CID go to port 9094 of one member, are for every member, and return once they are agreed.
  *
- * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, kubo (one, alone), or the path of another checkout; ROUNDS, each with
- * new clusters (3); CASES, a regular expression for those after the first two; SCALE, which multiplies the calls (1); TMPDIR (/var/tmp); KUBO_BIN.
+ * Each cluster runs the cases twice. While it is `new`, it has taken only 300 uploads: V8 is still compiling the peers' code, and the
+ * Kubos are creating the folders of their blocks. It is `warm` after 3,000 further uploads, and more would change nothing.
+ *
+ * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, release (the last one), kubo (one, alone), or the path of another
+ * checkout; ROUNDS, each with new clusters (3); CASES, a regular expression for those after the first two; SCALE, which multiplies the
+ * calls (1); TMPDIR (/var/tmp); KUBO_BIN.
  */
 import { randomBytes } from 'node:crypto'
 import { Agent, request } from 'node:http'
+import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inline } from '../test/support/cids.ts'
 import { withoutIpfsCluster } from '../test/support/optional-programs.ts'
+import { released, releasedProgram } from '../test/support/releases.ts'
 import { until } from '../test/support/until.ts'
 import { Member } from './links-member.ts'
 import { Host, isolate } from './links-network.ts'
@@ -25,6 +31,11 @@ interface Load {
   readonly clients: number
   readonly calls: number
   readonly rootsEach?: number
+}
+
+interface Pass {
+  readonly state: 'new' | 'warm'
+  readonly warmUpCalls: number
 }
 
 interface Result {
@@ -43,7 +54,9 @@ const boundary = 'everyday'
 const unit = 100 * Number(process.env.SCALE ?? 1)
 const chosenCases = new RegExp(process.env.CASES ?? '')
 const rounds = Number(process.env.ROUNDS ?? 3)
-const systems = process.env.SYSTEMS?.split(',') ?? [...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla', 'kubo']
+const systems = process.env.SYSTEMS?.split(',') ?? [...(withoutIpfsCluster ? [] : ['ipfs-cluster']), 'flotilla', 'release', 'kubo']
+// Before the network is gone, because the release may have to be installed.
+const releaseFolder = systems.includes('release') ? resolve(await releasedProgram(released), '../..') : ''
 
 await isolate()
 const hosts: Host[] = []
@@ -53,7 +66,9 @@ for (let round = 1; round <= rounds; round++)
   for (const system of systems) {
     console.log(`round ${round} of ${rounds}: ${system}`)
     await using opened = new AsyncDisposableStack()
-    await runCases(system, await start(system, opened))
+    const members = await start(system === 'release' ? releaseFolder : system, opened)
+    await runCases(system, members, { state: 'new', warmUpCalls: 3 * unit })
+    await runCases(system, members, { state: 'warm', warmUpCalls: 30 * unit })
   }
 report()
 
@@ -69,7 +84,7 @@ async function start(system: string, opened: AsyncDisposableStack): Promise<read
   return members
 }
 
-async function runCases(system: string, members: readonly Member[]): Promise<void> {
+async function runCases(system: string, members: readonly Member[], { state, warmUpCalls }: Pass): Promise<void> {
   const peers = members.flatMap(({ peer }) => peer?.pid ?? [])
   const kubos = members.flatMap(({ kubo }) => kubo?.pid ?? [])
   const agent = new Agent({ keepAlive: true })
@@ -86,7 +101,7 @@ async function runCases(system: string, members: readonly Member[]): Promise<voi
   }
   const removeFrom = (first: number) => (turn: number) => call(turn, `pin/rm?arg=${files[first + turn]?.cid}`)
   const pinInline = (turn: number): Promise<Buffer> => {
-    const path = `/pins/${inline(`everyday ${turn}`)}?replication-min=-1&replication-max=-1`
+    const path = `/pins/${inline(`${state} ${turn}`)}?replication-min=-1&replication-max=-1`
     return post(agent, { host: (members[0] as Member).host.controlAddress, port: 9094, path })
   }
   const addMany = async (): Promise<void> => {
@@ -105,10 +120,10 @@ async function runCases(system: string, members: readonly Member[]): Promise<voi
     const seconds = await inTurns(clients, calls, one)
     await settled([...peers, ...kubos], 60_000, { share: 0.3 })
     const costs = { peersMs: (cpuMs(peers) - peersBefore) / roots, kubosMs: (cpuMs(kubos) - kubosBefore) / roots }
-    results.push({ system, name, perSecond: roots / seconds, ...costs })
+    results.push({ system, name: `${name} | ${state}`, perSecond: roots / seconds, ...costs })
   }
 
-  await inTurns(8, 3 * unit, add)
+  await inTurns(8, warmUpCalls, add)
   await settled([...peers, ...kubos], 60_000)
   files.length = 0
   await measure('add, 1 client', { clients: 1, calls: unit }, add)
@@ -159,18 +174,21 @@ function post(
   })
 }
 
-/** Medians of the rounds. Rates are also given relative to that of the first system that has the case. */
+/** Medians of the rounds. */
 function report(): void {
-  console.log('case | system | roots a second | relative | each round | CPU ms of the peers | of the Kubos')
+  console.log(
+    'case | cluster | system | roots a second | of ipfs-cluster | of the release | each round | CPU ms of the peers | of the Kubos'
+  )
   for (const [name, ofCase] of Map.groupBy(results, result => result.name)) {
-    const medianOf = (system: string | undefined, key: 'perSecond' | 'peersMs' | 'kubosMs'): number =>
-      median(ofCase.filter(result => result.system === system).map(result => result[key]))
-    const measured = systems.filter(system => ofCase.some(result => result.system === system))
-    for (const system of measured) {
+    const bySystem = Map.groupBy(ofCase, result => result.system)
+    const medianOf = (system: string, key: 'perSecond' | 'peersMs' | 'kubosMs'): number =>
+      median(bySystem.get(system)?.map(result => result[key]) ?? [])
+    for (const [system, ofSystem] of bySystem) {
       const rate = medianOf(system, 'perSecond')
-      const each = ofCase.filter(result => result.system === system).map(({ perSecond }) => perSecond.toFixed(0))
-      const rates = [rate.toFixed(0), (rate / medianOf(measured[0], 'perSecond')).toFixed(2), each.join(' ')]
-      console.log([name, system, ...rates, medianOf(system, 'peersMs').toFixed(1), medianOf(system, 'kubosMs').toFixed(1)].join(' | '))
+      const ratios = ['ipfs-cluster', 'release'].map(other => (bySystem.has(other) ? (rate / medianOf(other, 'perSecond')).toFixed(2) : ''))
+      const each = ofSystem.map(({ perSecond }) => perSecond.toFixed(0)).join(' ')
+      const costs = [medianOf(system, 'peersMs').toFixed(1), medianOf(system, 'kubosMs').toFixed(1)]
+      console.log([name, system, rate.toFixed(0), ...ratios, each, ...costs].join(' | '))
     }
   }
 }
