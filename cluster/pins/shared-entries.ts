@@ -1,4 +1,4 @@
-/** Has the changes of several calls agreed in one log entry, if they are proposed at the same moment. Each change keeps its own outcome. */
+/** Has the changes of several calls agreed in one log entry, if they are proposed in the same turn of the event loop. Each change keeps its own outcome. */
 import { isFault } from '../../src/errors.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { type Share, SharedStep, whenAllAbort } from '../../src/runtime/shared-step.ts'
@@ -31,9 +31,12 @@ type Caller = Share<Proposal, Agreed>
 
 export class SharedEntries {
   readonly #parts: SharedEntriesParts
-  readonly #step = new SharedStep<Proposal, Agreed>(callers => {
-    for (const entry of this.#entriesOf(callers)) void this.#propose(entry)
-  })
+  readonly #step = new SharedStep<Proposal, Agreed>(
+    callers => {
+      for (const entry of this.#entriesOf(callers)) void this.#propose(entry)
+    },
+    { spansTurn: true }
+  )
 
   constructor(parts: SharedEntriesParts) {
     this.#parts = parts

@@ -48,7 +48,7 @@ export function refuseIgnored(schema: z.ZodObject | undefined, query: Query): vo
 /** For the other routes. @throws ClusterError `invalid` for a parameter that is plainly meant as one that the route has */
 export function refuseNearMisses(schema: z.ZodObject | undefined, query: Query): void {
   const keys = Object.keys(query).filter(key => key !== 'form' && first(query, key) !== '')
-  if (keys.length === 0) return
+  if (keys.every(key => hasOption(schema, key))) return
   const options = Object.entries<z.ZodType>(schema?.shape ?? {}).map(([name, option]) => ({ name, ...notesOf(option) }))
   const isOf = (key: string, { name, prefix, otherNames = [] }: NamedOption): boolean =>
     key === name || otherNames.includes(key) || (prefix !== undefined && key.startsWith(prefix))
@@ -68,6 +68,10 @@ export function refuseNearMisses(schema: z.ZodObject | undefined, query: Query):
   if (miss !== undefined) throw invalid(`parameter ${miss.name} is unknown: did you mean ${miss.meant}?`)
 }
 
+function hasOption(schema: z.ZodObject | undefined, name: string): boolean {
+  return schema !== undefined && Object.hasOwn(schema.shape, name)
+}
+
 type NamedOption = OptionNotes & { readonly name: string }
 
 function isOnByDefault({ name, description = '', absent = '' }: NamedOption, key: string): boolean {
@@ -75,8 +79,9 @@ function isOnByDefault({ name, description = '', absent = '' }: NamedOption, key
 }
 
 /** For a call that changes something and has no dry run. @throws ClusterError `invalid` if one is asked for */
-export function refuseDryRun(query: Query): void {
-  const asked = Object.keys(query).find(key => first(query, key) !== 'false' && nearMiss(key, ['dry-run']) !== undefined)
+export function refuseDryRun(schema: z.ZodObject | undefined, query: Query): void {
+  const unknown = Object.keys(query).filter(key => !hasOption(schema, key))
+  const asked = unknown.find(key => first(query, key) !== 'false' && nearMiss(key, ['dry-run']) !== undefined)
   if (asked !== undefined) throw invalid(`this route has no parameter ${asked}, and would make the change: leave it out to make it`)
 }
 

@@ -96,7 +96,7 @@ export const uploadRoute: RouteDescription = {
 
 /** @throws ClusterError `invalid` with one sentence that names the parameter */
 export function readAddOptions(query: Query): AddOptions {
-  refuseDryRun(query)
+  refuseDryRun(addOptions(), query)
   refuseNearMisses(addOptions(), query)
   const given = readOptions(addOptions(), query)
   const { mode: _, pinUpdate: _source, ...pin } = pinOptionsOf(given)

@@ -63,7 +63,7 @@ export function addRoutes(
       if (isStrict) refuseIgnored(schema, call.query)
       // The answer of a health check must not depend on what a balancer appends to it.
       else if (right !== null) refuseNearMisses(schema, call.query)
-      if (!isStrict && method !== 'GET' && !path.endsWith('/trial')) refuseDryRun(call.query)
+      if (!isStrict && method !== 'GET' && !path.endsWith('/trial')) refuseDryRun(schema, call.query)
       if (schema !== undefined) refuseOptionsInBody(reply.request.body, schema, call.query)
       const options = schema ? readOptions(schema, call.query) : {}
       const document = await answer(

@@ -16,17 +16,23 @@ export interface Share<Item, Result> extends Abortable {
 
 export class SharedStep<Item, Result> {
   readonly #run: (shares: readonly Share<Item, Result>[]) => void
+  readonly #spansTurn: boolean
   readonly #waiting: Share<Item, Result>[] = []
 
-  /** @param run must settle every share, and must not throw */
-  constructor(run: (shares: readonly Share<Item, Result>[]) => void) {
+  /**
+   * @param run must settle every share, and must not throw
+   * @param options.spansTurn the step is shared by all callers in this turn of the event loop, such as the requests of several sockets
+   */
+  constructor(run: (shares: readonly Share<Item, Result>[]) => void, { spansTurn = false }: { readonly spansTurn?: boolean } = {}) {
     this.#run = run
+    this.#spansTurn = spansTurn
   }
 
   /** The signal is only passed on: the step decides what an abort means for the others. */
   take(item: Item, { signal }: Abortable = {}): Promise<Result> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.push({ item, signal, resolve, reject }) === 1) afterMicrotasks(() => this.#run(this.#waiting.splice(0)))
+      const schedule = this.#spansTurn ? setImmediate : afterMicrotasks
+      if (this.#waiting.push({ item, signal, resolve, reject }) === 1) schedule(() => this.#run(this.#waiting.splice(0)))
     })
   }
 }
