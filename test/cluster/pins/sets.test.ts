@@ -108,6 +108,14 @@ describe('a shared entry', () => {
     )
   })
 
+  test('calls share it also if separate events of one turn have brought them', async () => {
+    const { pin, sizes } = world()
+    for (const number of [1, 2]) setImmediate(() => void pin(number))
+    await turn()
+    await turn()
+    assert.deepEqual(sizes(), [2])
+  })
+
   test('it has no pin twice, no quota, and no more rows than etcd takes', async () => {
     const { pin, sizes } = world({ rowsMax: 3 })
     void [pin(1), pin(2, { prefix: 'a/' }), pin(3), pin(1), pin(4), pin(5), pin(6)]
