@@ -24,8 +24,11 @@ after(() => world[Symbol.asyncDispose]())
 
 const pin = () => world.pinEverywhere(0, inline(`snapshot ${pins++}`), { metadata })
 
+/** Concurrent pins can share an entry, whose index is their version. */
 async function outgrowLog(): Promise<void> {
-  for (let made = 0; made < pinsPerTest; made += clients) await Promise.all(Array.from({ length: clients }, pin))
+  const entries = new Set<number>()
+  for (let made = 0; made < pinsPerTest || entries.size < 3 * logEntries; made += clients)
+    for (const { version } of await Promise.all(Array.from({ length: clients }, pin))) entries.add(version)
 }
 
 // Evidence for: RS34
