@@ -90,7 +90,10 @@ for (const [name, parse] of parsers) {
     const property = fc.asyncProperty(drawn, async ({ piece, isList }) => {
       const work = (length: number) =>
         attempt(repeated(isList ? listHead(Math.floor(length / piece.length)) : Buffer.alloc(0), piece, length))
-      const excess = await excessOf(work, { small: 1 << 13, factor, enough: excessMax })
+      const excessAt = (small: number) => excessOf(work, { small, factor, enough: excessMax })
+      // A piece may announce a text that only the longer input has, while the shorter fails at once. That is one step, and no growth.
+      let excess = await excessAt(1 << 13)
+      if (excess >= excessMax) excess = await excessAt(factor << 13)
       assert.ok(excess < excessMax, `${excess.toFixed(1)} times the time of as many short ones`)
     })
     await fc.assert(property, { seed: 18, numRuns: inputCount({ gate: 6, long: 12 }), endOnFailure: true })

@@ -59,6 +59,16 @@ function upload(text: string): Promise<Response> {
   return fetch(`${first.proxy}/api/v0/add?cid-version=1`, { method: 'POST', body, signal: AbortSignal.timeout(timeoutMs) })
 }
 
+/**
+ * The proxy takes up to half a second to use a Kubo again that was frozen. It relays no `id`. A connection that has reached Kubo ends when
+ * Kubo does, so the probe leaves none for a later upload to reuse.
+ */
+async function runSource(): Promise<void> {
+  await source.run()
+  const probe = () => fetch(`${first.proxy}/api/v0/id`, { method: 'POST', headers: { connection: 'close' } })
+  await until('the proxy uses its Kubo', async () => (await probe()).ok, timeoutMs)
+}
+
 const hasCopy = async () => (await other.call(`block/stat?offline=true&arg=${cid}`)).status === 200
 const baseVersionStatus = async () =>
   (await fetch(`http://127.0.0.1:${second.rest.split('/').at(-1)}/names/files?name=site&version=1`)).status
@@ -91,7 +101,7 @@ test('within a private swarm, blocks and relayed uploads pass', async () => {
   assert.equal((await upload('relayed from a frozen Kubo')).status, 200)
   await source.kill()
   assert.equal((await upload('relayed')).status, 200)
-  await source.run()
+  await runSource()
 })
 
 // Evidence for: A Kubo outside the private swarm
@@ -113,7 +123,7 @@ test('a Kubo that comes back under its id without its key gets no copy, restore 
   assert.equal((await upload('does not wait for that member')).status, 200)
   await source.kill()
   assert.equal((await upload('not relayed')).status, 502)
-  await source.run()
+  await runSource()
 })
 
 // Evidence for: A Kubo outside the private swarm
