@@ -51,6 +51,7 @@ const memberCount = 4
 const fileBytes = 8 << 10
 const filesInOneCall = 2_000
 const boundary = 'everyday'
+const silenceMaxMs = 30_000
 const unit = 100 * Number(process.env.SCALE ?? 1)
 const chosenCases = new RegExp(process.env.CASES ?? '')
 const rounds = Number(process.env.ROUNDS ?? 3)
@@ -67,8 +68,14 @@ for (let round = 1; round <= rounds; round++)
     console.log(`round ${round} of ${rounds}: ${system}`)
     await using opened = new AsyncDisposableStack()
     const members = await start(system === 'release' ? releaseFolder : system, opened)
-    await runCases(system, members, { state: 'new', warmUpCalls: 3 * unit })
-    await runCases(system, members, { state: 'warm', warmUpCalls: 30 * unit })
+    try {
+      await runCases(system, members, { state: 'new', warmUpCalls: 3 * unit })
+      await runCases(system, members, { state: 'warm', warmUpCalls: 30 * unit })
+    } catch (error) {
+      // ipfs-cluster can stop answering under this load.
+      if (system !== 'ipfs-cluster') throw error
+      console.log(`the rest of this round of ipfs-cluster is left out: ${error}`)
+    }
   }
 report()
 
@@ -164,12 +171,13 @@ function post(
 ): Promise<Buffer> {
   const headers = form && { 'content-type': `multipart/form-data; boundary=${boundary}` }
   return new Promise((resolve, reject) => {
-    const options = { ...target, agent, method: 'POST', headers }
+    const options = { ...target, agent, method: 'POST', headers, timeout: silenceMaxMs }
     const sent = request(options, async response => {
       const body = Buffer.concat(await response.toArray())
       if (response.statusCode === 200) resolve(body)
       else reject(new Error(`${target.path}: ${body}`))
     })
+    sent.on('timeout', () => sent.destroy(new Error(`${target.path} got no answer`)))
     sent.on('error', reject).end(form)
   })
 }
