@@ -415,6 +415,7 @@ export class KuboTracker implements Tracker {
   }
 
   release(cid: Cid, version: number, owner?: string): void {
+    this.#startGroups.onUnpin({ isAwaited: this.#scheduler.waiterOf(cid) !== null })
     this.#scheduler.release(cid, version, owner)
   }
 
@@ -466,7 +467,7 @@ export class KuboTracker implements Tracker {
 
   prioritize(cid: Cid, listener: () => void, { wantsProgress = true, isBrief = false } = {}): Disposable {
     const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener, { isBrief })
-    this.#startGroups.onWaiter()
+    this.#startGroups.onWaiter({ isUnpin: this.#scheduler.operations.get(cid)?.pin === null })
     this.#executor.batches.prioritize(cid, { wantsProgress, isLast: !this.#executor.isAnyPreparing })
     if (this.hasOperation(cid) && this.#scheduler.isNearlyIdle) this.#records.hurry()
     // The operation may be one of those that did not fit into memory.

@@ -75,7 +75,7 @@ export class Queue {
   readonly #ends = new Set<Promise<void>>()
   #latencyMs = 0
   #adaptedMs = Number.NEGATIVE_INFINITY
-  #isLingering = false
+  readonly #lingering = new Set<LaneName>()
   #isPaused = false
   #suspensions = 0
   #isStopped = false
@@ -168,7 +168,7 @@ export class Queue {
 
   /** Whether a job waits for a slot in `lane`. */
   hasWaiting(lane: LaneName): boolean {
-    return this.#lanes[lane].waiting > 0 && !(lane === 'main' && this.#isLingering)
+    return this.#lanes[lane].waiting > 0 && !this.#lingering.has(lane)
   }
 
   /** How many jobs wait for `lane` in the flow of the running job of `cid`. */
@@ -204,15 +204,15 @@ export class Queue {
   }
 
   /**
-   * Starts no job of `main` until {@link endLinger} is called, or there are enough to fill the lane. Jobs that already wait for a slot are
+   * Starts no job of `lane` until {@link endLinger} is called, or there are enough to fill the lane. Jobs that already wait for a slot are
    * not delayed further, so it does nothing then.
    */
-  linger(): void {
-    this.#isLingering ||= !this.hasWaiting('main')
+  linger(lane: LaneName): void {
+    if (!this.hasWaiting(lane)) this.#lingering.add(lane)
   }
 
-  endLinger(): void {
-    this.#isLingering = false
+  endLinger(lane: LaneName): void {
+    this.#lingering.delete(lane)
     this.#startJobs()
   }
 
@@ -261,8 +261,7 @@ export class Queue {
 
   #startJobs(): void {
     if (this.#isHalted) return
-    const { main } = this.#lanes
-    if (main.waiting >= main.limit) this.#isLingering = false
+    for (const name of this.#lingering) if (this.#lanes[name].waiting >= this.#lanes[name].limit) this.#lingering.delete(name)
     for (const name of laneNames) while (this.hasWaiting(name) && this.#startNext(name));
   }
 

@@ -1,6 +1,6 @@
 /**
- * Has pins that arrive in quick succession start in groups, unless a client waits for them. A group shares one list of Kubo's direct pins,
- * one write of its records and one `pin/add`, and wakes this peer and Kubo far less often than its pins would one by one.
+ * Has pins and unpins that arrive in quick succession start in groups, unless a client waits for them. A group shares its calls to Kubo
+ * and one write of its records, and wakes this peer and Kubo far less often than its members would one by one.
  */
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { PinBatches } from '../pin-batches.ts'
@@ -12,6 +12,8 @@ interface StartGroupsParts {
   readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>
 }
 
+type GroupedLane = 'main' | 'unpin'
+
 /** The longest delay of a start. One client makes about as many pins in this time as run at once by default. */
 const lingerMs = 50
 
@@ -19,7 +21,8 @@ export class StartGroups {
   readonly #parts: StartGroupsParts
   /** When the last pin arrived, on the monotonic clock. It is forgotten once a client waits. */
   #lastPinMs = Number.NEGATIVE_INFINITY
-  #isTimed = false
+  #lastUnpinMs = Number.NEGATIVE_INFINITY
+  readonly #timed = new Set<GroupedLane>()
 
   constructor(parts: StartGroupsParts) {
     this.#parts = parts
@@ -33,23 +36,32 @@ export class StartGroups {
 
   /** Call it before a pin for which no client waits is queued. */
   onPin(): void {
-    if (this.isActive) void this.#linger()
+    if (this.isActive) void this.#linger('main')
     this.#lastPinMs = this.#parts.clock.monotonicMs()
   }
 
-  /** A client that waits for one pin will probably wait for its next one too. */
-  onWaiter(): void {
-    this.#lastPinMs = Number.NEGATIVE_INFINITY
-    this.#parts.queue.endLinger()
+  /** Call it before an unpin is queued. Only a client of this peer waits for one, so most unpins of a holder have no waiter. */
+  onUnpin({ isAwaited }: { readonly isAwaited: boolean }): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    if (isAwaited) this.#parts.queue.endLinger('unpin')
+    else if (nowMs - this.#lastUnpinMs < lingerMs) void this.#linger('unpin')
+    this.#lastUnpinMs = nowMs
   }
 
-  async #linger(): Promise<void> {
+  /** A client that waits for one pin will probably wait for its next one too. */
+  onWaiter({ isUnpin }: { readonly isUnpin: boolean }): void {
+    this.#lastPinMs = Number.NEGATIVE_INFINITY
+    this.#parts.queue.endLinger('main')
+    if (isUnpin) this.#parts.queue.endLinger('unpin')
+  }
+
+  async #linger(lane: GroupedLane): Promise<void> {
     const { queue, clock } = this.#parts
-    queue.linger()
-    if (this.#isTimed) return
-    this.#isTimed = true
+    queue.linger(lane)
+    if (this.#timed.has(lane)) return
+    this.#timed.add(lane)
     await clock.sleep(lingerMs)
-    this.#isTimed = false
-    queue.endLinger()
+    this.#timed.delete(lane)
+    queue.endLinger(lane)
   }
 }

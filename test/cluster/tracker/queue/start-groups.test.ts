@@ -80,3 +80,53 @@ for (const mode of ['recursive', 'direct'] as const)
     await world.idle()
     assert.equal(world.fake.pins.get(cid)?.name, 'mine')
   })
+
+const removed = Array.from({ length: 100 }, (_, number) => inline(`removed ${number}`))
+
+async function openWorldWithPins(): Promise<TrackerWorld> {
+  const world = await openWorld()
+  for (const one of [cid, ...removed]) world.want(one)
+  await world.idle()
+  await world.clock.sleep(100)
+  return world
+}
+
+test('unpins that arrive every 5 ms share their calls to Kubo', async t => {
+  await using world = await openWorldWithPins()
+  const { mock } = t.mock.method(world.fake, 'dispatch')
+  for (const one of removed) {
+    world.release(one)
+    await world.clock.sleep(5)
+  }
+  await world.idle()
+  assert.ok(removed.every(one => !world.fake.pins.has(one)))
+  const calls = mock.calls.filter(({ arguments: [path] }) => /pin\/(ls|rm)\?arg/.test(path)).length
+  assert.ok(calls <= 30, `${calls} calls`)
+})
+
+for (const when of ['never', 'before', 'after'] as const)
+  test(`the first unpin starts at once, and the next only if a client waits for it: ${when} it is queued`, async () => {
+    await using world = await openWorldWithPins()
+    const first = inline('removed 0')
+    const wait = () => world.tracker.prioritize(cid, () => {})
+    world.release(first)
+    using _early = when === 'before' ? wait() : undefined
+    world.release(cid)
+    using _late = when === 'after' ? wait() : undefined
+    await world.clock.sleep(30)
+    assert.deepEqual([world.fake.pins.has(first), world.fake.pins.has(cid)], [false, when === 'never'])
+    await world.clock.sleep(50)
+    assert.equal(world.fake.pins.has(cid), false)
+  })
+
+test('a pin that is wanted again while its unpin waits for a group stays in Kubo', async t => {
+  await using world = await openWorldWithPins()
+  const { mock } = t.mock.method(world.fake, 'dispatch')
+  world.release(inline('removed 0'))
+  world.release(cid)
+  await world.clock.sleep(30)
+  world.want(cid)
+  await world.idle()
+  assert.ok(world.fake.pins.has(cid))
+  assert.ok(!mock.calls.some(({ arguments: [path] }) => path.includes('pin/rm') && path.includes(cid)))
+})
