@@ -1,5 +1,5 @@
 /** Sorts addresses of a node by who can reach them, and finds the addresses of the Kubos that hold a pin. */
-import type { PinStatus } from '../../src/types.ts'
+import type { PeerStatus, Pin, PinStatus } from '../../src/types.ts'
 
 const localName = /^\/dns[46]?\/([^/.]+|[^/]*\.(local|internal|localhost))\//
 const privateRanges =
@@ -26,7 +26,16 @@ const delegatesMax = 20
  * one address after the other, so each Kubo has only those that most nodes can reach.
  */
 export function delegatesOf({ peers }: Pick<PinStatus, 'peers'>): readonly string[] {
-  const holders = [...peers.values()].filter(({ status, ipfsId }) => status !== 'remote' && ipfsId !== null)
+  return addressesOf([...peers.values()].filter(({ status }) => status !== 'remote'))
+}
+
+/** Like {@link delegatesOf}, for a pin without a status. @param peers those of another pin's status */
+export function likelyDelegatesOf({ allocations }: Pick<Pin, 'allocations'>, peers: PinStatus['peers']): readonly string[] {
+  return addressesOf([...peers].flatMap(([id, peer]) => (allocations.length === 0 || allocations.includes(id) ? peer : [])))
+}
+
+function addressesOf(peers: readonly PeerStatus[]): readonly string[] {
+  const holders = peers.filter(({ ipfsId }) => ipfsId !== null)
   const each = Math.max(1, Math.floor(delegatesMax / Math.max(1, holders.length)))
   const addresses = holders.flatMap(({ ipfsId, ipfsAddresses }) => {
     const [first, ...others] = byReach(ipfsAddresses)

@@ -11,7 +11,7 @@ import type { PinStatus } from '../../src/types.ts'
 import type { RequestCallers } from '../http/callers.ts'
 import { addPath, type Handler, type Method } from '../http/paths.ts'
 import { begin, sendEmpty, sendJson } from '../http/reply.ts'
-import { delegatesOf } from './addresses.ts'
+import { delegatesOf, likelyDelegatesOf } from './addresses.ts'
 import { type ListFilter, readFilter, readPin, type WantedPin } from './client-input.ts'
 import { createdOf } from './created.ts'
 import { pinningErrors } from './errors.ts'
@@ -32,10 +32,15 @@ export function addPinningRoutes(app: FastifyInstance, callers: RequestCallers, 
   }
   const at = (scope: FastifyInstance, url: string, handlers: Partial<Record<Method, Handler>>) =>
     addPath(scope, url, handlers, pinningErrors)
+  /** The members and their Kubos, as the last new request has seen them. */
+  let knownPeers: PinStatus['peers'] = new Map()
   const accept = async (api: ClusterApi, reply: FastifyReply, requested: Requested, signal: AbortSignal) => {
     // The request is agreed already, so a missing status is no error.
     const status = await recorded(api, requested, deadline(statusTimeoutMs, signal)).catch(() => undefined)
-    sendJson(reply, 202, toJson(requested, status))
+    knownPeers = status?.peers ?? knownPeers
+    // A client behind NAT connects to the delegates of this response only.
+    const late = status === undefined && { delegates: likelyDelegatesOf(requested.pin, knownPeers) }
+    sendJson(reply, 202, { ...toJson(requested, status), ...late })
   }
 
   at(app, '/health', { GET: (_call, reply) => sendEmpty(reply) })

@@ -138,6 +138,18 @@ suite('the status of a pin', () => {
       assert.deepEqual((await service.add({ cid: first })).body.delegates, [addresses[count - 1]])
     }
   })
+
+  test('has its delegates also if the status does not come in time', async t => {
+    const kubo = '12D3KooWHdNTvK5F1XCBBGm3Xt6vZ6aPHZ4XFzXqgYsKZ5pd6aJq'
+    const address = `/ip4/203.0.113.9/tcp/4001/p2p/${kubo}`
+    const cluster = await testCluster({ prepare: ({ faults }) => faults.set('id', answering({ ID: kubo, Addresses: [address] })) })
+    await using service = await TestService.open(cluster)
+    await service.add({ cid: first })
+    const { mock } = t.mock.method(cluster, 'statuses', () => assert.fail('too late'))
+    const { body } = await service.add({ cid: second })
+    assert.equal(mock.callCount(), 1)
+    assert.deepEqual([body.status, body.delegates], ['queued', [address]])
+  })
 })
 
 suite('a list', () => {
