@@ -111,7 +111,7 @@ export interface Exceptions {
   /** Whether no exception is left out. If one is, ask by `pins`: that answer is always complete. */
   readonly isComplete: boolean
   readonly entries: readonly Exception[]
-  /** Only if the query has a `limit`, because 0.5.0 refuses an answer with this field. */
+  /** Only if the query has a `limit`. */
   readonly packed?: readonly PackedExceptions[] | undefined
 }
 

@@ -50,7 +50,7 @@ export interface FoundBlock {
 /** A block that a member's Kubo has, not verified. */
 export interface SizedBlock {
   readonly cid: Cid
-  /** In bytes. A member of version 0.3.0 does not say. */
+  /** In bytes. It is optional in the released type. */
   readonly size?: number
 }
 

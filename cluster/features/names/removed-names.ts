@@ -1,6 +1,6 @@
 /**
  * Remembers the domains and versions of removed names, so that a removal can be undone. They have a table of their own, because a domain in
- * the row of a name is claimed and served, also by peers of 0.3.0. It has at most one row for each name whose key is kept.
+ * the row of a name is claimed and served. It has at most one row for each name whose key is kept.
  */
 import { encode } from 'cborg'
 import { z } from 'zod'
