@@ -57,8 +57,8 @@ export class AgreedLog {
   readonly removals = new Map<PeerId, number>()
   leader: PeerId | null = null
   leaderTerm = 0
-  /** Whether a peer may get a snapshot in place of a few entries, as if it were far behind. */
-  sendsSnapshots = true
+  /** Whether a peer gets a snapshot in place of a few entries, as if it were far behind. */
+  sendsSnapshots: 'never' | 'sometimes' | 'always' = 'sometimes'
   readonly parts: AgreedLogParts
   readonly #store = new MemoryDisk().open({ isOver: false })
   readonly #opened = this.#open()
@@ -383,7 +383,9 @@ export class ModelConsensus implements Consensus {
       const entries = this.#log.entries.slice(this.#applied, this.#applied + random.between(1, 20))
       await clock.sleep(random.between(1, lagMs()), this.#stop)
       if (!this.#isAvailable) continue
-      if (entries.length > 2 && random.chance(0.2) && this.#log.sendsSnapshots) await this.#installSnapshot()
+      const { sendsSnapshots } = this.#log
+      if (sendsSnapshots === 'always' || (entries.length > 2 && random.chance(0.2) && sendsSnapshots === 'sometimes'))
+        await this.#installSnapshot()
       else {
         const { writes, committed } = await machine.apply(entries)
         const index = this.#applied + entries.length

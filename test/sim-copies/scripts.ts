@@ -68,6 +68,22 @@ export const scripts: Scripts = {
         `the upload of ${lost.cid} was acknowledged with its set, and not agreed`
       )
   },
+  async 'lists of statuses while the only holder gets its pin in a snapshot'({ world, content: { cid }, a, peerB, pause }) {
+    using _lag = world.invariants.faultBegins('lag')
+    const list = async () => {
+      const check = world.invariants.statusAsked('records')
+      for await (const status of peerB.statuses({ consistency: 'linearizable' })) check(status)
+    }
+    a.lagMs = 300
+    world.log.sendsSnapshots = 'always'
+    try {
+      await peerB.pin(cid, onlyOn(a))
+      await Promise.all(Array.from({ length: 60 }, () => pause(300).then(list)))
+    } finally {
+      a.lagMs = 0
+      world.log.sendsSnapshots = 'sometimes'
+    }
+  },
   async 'unpin and pin while the only holder lags'({ world, content: { cid }, a, peerB, pause }) {
     await peerB.pin(cid, onlyOn(a))
     await world.clock.sleep(5_000)

@@ -65,7 +65,7 @@ export async function runSickMembers(
     const sick = random.any(random.pick([members, members.filter(({ id }) => id === log.leader)])) as Member
     const healthy = members.filter(({ kubo }) => kubo !== sick.kubo)
     // A peer that is far enough behind for a snapshot would be a second sick member.
-    log.sendsSnapshots = false
+    log.sendsSnapshots = 'never'
     const pins = replications.flatMap(replication =>
       [true, false].map(async isAwaited => {
         const call = { content: unused.pop() as Block, through: random.any(healthy) as Member, sick, replication, isAwaited }
@@ -79,7 +79,7 @@ export async function runSickMembers(
     world.count(name)
     const end = begin(sick, world)
     await Promise.all(pins)
-    log.sendsSnapshots = true
+    log.sendsSnapshots = 'sometimes'
     await end()
     await converge()
   }
