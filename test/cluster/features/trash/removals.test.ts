@@ -196,6 +196,20 @@ test('a mass removal is a problem at once, over all ports and after a restart, u
   assert.notDeepEqual(world.mass.problems.map(problemIdOf), ids, 'the next one is notified anew')
 })
 
+test('an author who goes on removing single pins does not have the trash read for each', async t => {
+  await using world = await World.open(60, 30)
+  await world.remove(0, 30)
+  await world.counts(30)
+  const list = t.mock.method(world.state.pinset.trash, 'list')
+  for (const number of range(30, 50)) {
+    await world.remove(number, number + 1)
+    await world.clock.advance(2_000)
+    await world.mass.worker.work(t.signal)
+  }
+  await world.counts(50)
+  assert.ok(list.mock.callCount() <= 9, `${list.mock.callCount()} recounts in 40 s`)
+})
+
 test('a peer that has missed it learns of it from a report, and it ends after a day', async () => {
   await using world = await World.open(20, -1)
   world.delayMs = 7 * massRemovalMs
