@@ -97,7 +97,7 @@ function adviceForSmallFiles(report: Report): readonly string[] {
 }
 
 function adviceForLimit(report: Report): string {
-  return `If a collection frees too little, and its disk has free space, run ${ipfsCommand(report, 'config Datastore.StorageMax SIZE')} there`
+  return `If a collection frees too little, and its disk has free space, run ${ipfsCommand(report, 'config Datastore.StorageMax SIZE')} there, and restart Kubo`
 }
 
 /** A Kubo that runs out of space can drop the content that it holds for the trash. */

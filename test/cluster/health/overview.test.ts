@@ -160,7 +160,7 @@ test('what is wrong is said in sentences, the worst first', () => {
     'peer-c does not answer: peer-a has not heard from it for 1m5s. It catches up when it is back.',
     'peer-b: pins wait, because Kubo does not answer at /ip4/127.0.0.1/tcp/5001: refused. Start it, or correct ipfs_connector.ipfshttp.node_multiaddress in service.json and restart the peer.',
     'peer-b: 2 pins failed and will be tried again: "flotilla status --filter error" says which and why, "flotilla pin recover <cid>" retries now.',
-    'peer-b: its Kubo is full (Datastore.StorageMax), so it gets no new pins, except those that are on every peer: "flotilla ipfs gc" deletes the blocks that have no pin. If a collection frees too little, and its disk has free space, run "ipfs config Datastore.StorageMax SIZE" there. Or remove pins, or move copies to members with room, or to a new one, by "flotilla peers balance", and then collect again. Pins that are on every peer, as by default, first need fewer copies: "flotilla pin edit --all --rmin N --rmax N".'
+    'peer-b: its Kubo is full (Datastore.StorageMax), so it gets no new pins, except those that are on every peer: "flotilla ipfs gc" deletes the blocks that have no pin. If a collection frees too little, and its disk has free space, run "ipfs config Datastore.StorageMax SIZE" there, and restart Kubo. Or remove pins, or move copies to members with room, or to a new one, by "flotilla peers balance", and then collect again. Pins that are on every peer, as by default, first need fewer copies: "flotilla pin edit --all --rmin N --rmax N".'
   ])
 })
 
