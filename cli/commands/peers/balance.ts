@@ -57,7 +57,7 @@ export const balanceCommand = command({
       if (status === null) return
     }
     if (wait && !isDryRun) {
-      if (!stop && !options.json) noteLine('The balance continues in the background. "flotilla peers balance --stop" stops it.')
+      if (!stop && !options.json) noteLine('If you close this command, the balance continues. "flotilla peers balance --stop" stops it.')
       status = await followed(client, status)
     }
     if (options.json) printJson(balanceStatusJson.write(status))
