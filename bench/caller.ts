@@ -8,7 +8,6 @@ const chunkedEnd = Buffer.from('\r\n0\r\n\r\n')
 const trailersEnd = Buffer.from('\r\n\r\n')
 /** Of what came last, so much is looked through for the end and for trailers: Kubo's are a sentence. */
 const tailBytes = 1 << 10
-const answerMs = 120_000
 
 /** A connection that asks one thing after the other. */
 export class Caller implements Disposable {
@@ -41,10 +40,7 @@ export class Caller implements Disposable {
    * Resolves when the whole answer is there. After a failure the caller is of no more use.
    * @throws Error for any status but 200, for trailers (Kubo tells an error so), and when the answer takes longer than `patienceMs`
    */
-  call(
-    request: string,
-    { body, patienceMs = answerMs }: { body?: (socket: Socket) => Promise<void>; patienceMs?: number } = {}
-  ): Promise<void> {
+  call(request: string, { patienceMs }: { readonly patienceMs: number }): Promise<void> {
     const answered = new Promise<void>((resolve, reject) => {
       const late = setTimeout(() => this.#ended?.(new Error(`no answer for ${patienceMs / 1_000} s`)), patienceMs)
       this.#ended = failure => {
@@ -55,24 +51,10 @@ export class Caller implements Disposable {
       }
     })
     this.#socket.write(request)
-    void body?.(this.#socket)
     return answered
   }
 
-  /** Resolves with the first bytes of the answer. */
-  begin(request: string): Promise<void> {
-    const whole = this.call(request)
-    whole.catch(() => {})
-    return new Promise(resolve => {
-      this.#began = resolve
-    })
-  }
-
-  #began: (() => void) | null = null
-
   #read(bytes: Buffer, length: number): boolean {
-    this.#began?.()
-    this.#began = null
     let from = 0
     if (this.#left === null) {
       const before = this.#head.length

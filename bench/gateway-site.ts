@@ -11,8 +11,7 @@ import { parseCid } from '../src/text/codec.ts'
 import type { Cid } from '../src/types.ts'
 import { until } from '../test/support/until.ts'
 import { type GatewayPeer, pinFile, startGatewayCluster, termOf, verdict } from './gateway-cluster.ts'
-import { cpuMs, median, memoryMiB, settled } from './processes.ts'
-import { growthMiB } from './proxy-servers.ts'
+import { cpuMs, growthMiB, median, memoryMiB, settled } from './processes.ts'
 
 interface Route {
   readonly name: string

@@ -20,8 +20,7 @@ import { freePorts } from '../test/support/ports.ts'
 import { carrierCosts } from './gateway-carrier.ts'
 import { type GatewayPeer, type PinnedFile, pinFile, startGatewayCluster, termOf, verdict } from './gateway-cluster.ts'
 import { siteReport } from './gateway-site.ts'
-import { cpuMs, median, settled } from './processes.ts'
-import { growthMiB } from './proxy-servers.ts'
+import { cpuMs, growthMiB, median, settled } from './processes.ts'
 
 const wanted = process.env.CASES?.split(',') ?? ['site', 'throughput', 'first-byte', 'commits', 'carrier', 'failover']
 const rounds = Number(process.env.ROUNDS ?? 5)

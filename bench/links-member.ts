@@ -21,7 +21,6 @@ interface MemberSettings {
   readonly replication: number
   /** The Kubo gets a file system of its own, in memory, which can be made full. */
   readonly isInMemory: boolean
-  readonly storageMaxMiB?: number
   /** The Kubo has none of the recommended settings. */
   readonly hasDefaultKubo?: boolean
   /** A default Kubo gets `Datastore.HashOnRead`, without which members do not relay reads to it. */
@@ -50,7 +49,7 @@ export class Member implements AsyncDisposable {
   }
 
   async init(): Promise<void> {
-    const { system, isInMemory, storageMaxMiB, hasDefaultKubo, hashesOnRead, profile, consensus = 'raft' } = this.#settings
+    const { system, isInMemory, hasDefaultKubo, hashesOnRead, profile, consensus = 'raft' } = this.#settings
     await mkdir(this.kuboFolder)
     if (isInMemory) shell('mount -t tmpfs tmpfs "$1"', this.kuboFolder)
     if (hasDefaultKubo) await this.host.run([ipfs, 'init', '--profile', 'test'], { env: this.#env })
@@ -62,7 +61,6 @@ export class Member implements AsyncDisposable {
     if (hashesOnRead) setSetting(config, 'Datastore.HashOnRead', true)
     setSetting(config, 'Addresses.API', '/ip4/0.0.0.0/tcp/5001')
     setSetting(config, 'Addresses.Swarm', [`/ip4/${this.host.address}/tcp/4001`])
-    if (storageMaxMiB) setSetting(config, 'Datastore.StorageMax', `${storageMaxMiB}MiB`)
     await writeFile(file, JSON.stringify(config))
     this.#kuboId = config.Identity.PeerID
     if (system === 'kubo') return
@@ -91,10 +89,6 @@ export class Member implements AsyncDisposable {
 
   async kill(): Promise<void> {
     await Promise.all(this.daemons.map(daemon => daemon.kill()))
-  }
-
-  async stop(): Promise<void> {
-    for (const daemon of this.daemons.toReversed()) await daemon.stop()
   }
 
   askKubo(path: string): Promise<string> {

@@ -1,4 +1,4 @@
-/** Load of pins: distinct ones by so many clients at a time, for so long or so many; prints one JSON line. Run as a process of its own. SIGTERM ends it early. */
+/** Clients that pin distinct CIDs on all peers, as a process of its own. On SIGTERM it prints one line of JSON, and ends. */
 import { parseArgs } from 'node:util'
 import { CID } from 'multiformats/cid'
 import { create } from 'multiformats/hashes/digest'
@@ -7,10 +7,7 @@ import { Caller } from './caller.ts'
 const { values } = parseArgs({
   options: {
     url: { type: 'string' },
-    path: { type: 'string', default: '/pins/{cid}?replication-min=-1&replication-max=-1' },
     clients: { type: 'string' },
-    seconds: { type: 'string', default: '1000000' },
-    count: { type: 'string', default: '1000000000' },
     tag: { type: 'string' }
   }
 })
@@ -21,23 +18,22 @@ const clients = Number(values.clients)
 // The content is in the CID, so that Kubo pins at once.
 const cid = (index: number) => CID.create(1, 0x55, create(0, new TextEncoder().encode(`load-${values.tag}-${index}`))).toString()
 const started = performance.now()
-let end = started + Number(values.seconds) * 1_000
-process.once('SIGTERM', () => (end = 0))
+let isRunning = true
+process.once('SIGTERM', () => (isRunning = false))
 const latencies: number[] = []
 let next = 0
 let failed = 0
 let firstFailure = ''
-const goesOn = () => next < Number(values.count) && performance.now() < end
 
 const requestOf = (index: number) =>
-  `POST ${values.path.replace('{cid}', cid(index))} HTTP/1.1\r\nHost: ${url.host}\r\nContent-Length: 0\r\n\r\n`
+  `POST /pins/${cid(index)}?replication-min=-1&replication-max=-1 HTTP/1.1\r\nHost: ${url.host}\r\nContent-Length: 0\r\n\r\n`
 
 /** Pins until the load ends, on a new connection after a failure. @throws Error when nobody listens */
 async function client(): Promise<void> {
-  while (goesOn()) {
+  while (isRunning) {
     using caller = await Caller.open(Number(url.port))
     try {
-      while (goesOn()) {
+      while (isRunning) {
         const began = performance.now()
         await caller.call(requestOf(next++), { patienceMs })
         latencies.push(performance.now() - began)

@@ -1,5 +1,5 @@
 /** What processes cost, from /proc (Linux). */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** `RssAnon` leaves out mapped files, whose pages the kernel can drop. */
@@ -18,17 +18,6 @@ export function cpuMs(pids: readonly number[]): number {
   }, 0)
 }
 
-/** How often the threads of the processes have gone to sleep so far, and so had to be woken. */
-export function contextSwitches(pids: readonly number[]): number {
-  const files = pids.flatMap(pid => readdirSync(`/proc/${pid}/task`).map(thread => `/proc/${pid}/task/${thread}/status`))
-  return files.reduce((sum, file) => sum + Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(readFileSync(file, 'utf8'))?.[1]), 0)
-}
-
-/** What the process has read so far, from files and from sockets, even if the page cache had it. */
-export function readBytes(pid: number): number {
-  return Number(/^rchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1])
-}
-
 /** Resident memory in MiB, as the kernel counts it: pages of the program itself included. `VmHWM` is the most it was. */
 export function memoryMiB(pid: number, which: MemoryKind = 'VmRSS'): number {
   return Math.round(memoryKiB(pid, which) / 1_024)
@@ -36,6 +25,15 @@ export function memoryMiB(pid: number, which: MemoryKind = 'VmRSS'): number {
 
 export function memoryKiB(pid: number, which: MemoryKind = 'VmRSS'): number {
   return Number(new RegExp(`${which}:\\s+(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0)
+}
+
+/** The most memory that `act` makes a process need beyond what it has, in MiB. */
+export async function growthMiB(pid: number, act: () => Promise<unknown>): Promise<number> {
+  const before = memoryMiB(pid)
+  // This resets the kernel's peak.
+  writeFileSync(`/proc/${pid}/clear_refs`, '5')
+  await act()
+  return memoryMiB(pid, 'VmHWM') - before
 }
 
 /** Waits until the processes have nothing left to do (less than `share` of a core), or `limitMs`. @returns whether they are done */

@@ -1,5 +1,6 @@
 /** What the bench of sizes does to a cluster: full lists, kills, starts, loads and newcomers, each with the time that it takes. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { request } from 'node:http'
 import { join } from 'node:path'
@@ -12,7 +13,6 @@ import { installPackage } from '../test/support/package.ts'
 import { freeBase } from '../test/support/ports.ts'
 import { writeExport } from './export.ts'
 import { memoryMiB, settled } from './processes.ts'
-import { pidIn } from './systems.ts'
 
 const run = promisify(execFile)
 /** Between two questions whether a peer has everything by now. */
@@ -202,4 +202,8 @@ function linesOf(url: string): Promise<{ lines: number; firstMs: number }> {
     outgoing.on('error', reject)
     outgoing.end()
   })
+}
+
+function pidIn(file: string): number {
+  return Number.parseInt(readFileSync(file, 'utf8'), 10)
 }

@@ -1,13 +1,12 @@
 /** The package as npm installs it: compiled, without sources, and in a folder of its own. */
 import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { copyFile, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 
 const run = promisify(execFile)
-const ownRoot = resolve(import.meta.dirname, '../..')
+const root = resolve(import.meta.dirname, '../..')
 
 interface Manifest {
   readonly version: string
@@ -25,8 +24,7 @@ export interface InstalledPackage extends AsyncDisposable {
   readonly program: string
 }
 
-/** @param root a checkout with its dependencies */
-export async function installPackage(root = ownRoot): Promise<InstalledPackage> {
+export async function installPackage(): Promise<InstalledPackage> {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-package-'))
   const remove = () => rm(folder, { recursive: true, force: true })
   try {
@@ -39,10 +37,8 @@ export async function installPackage(root = ownRoot): Promise<InstalledPackage> 
       ['cli/bundle-client.js', dist],
       ['cli/bundle.js', dist],
       ['cli/bundle-licences.js', dist]
-    ] as const) {
-      // Earlier versions have none.
-      if (existsSync(join(root, words[0]))) await run(process.execPath, [...words], { cwd: root })
-    }
+    ])
+      await run(process.execPath, words, { cwd: root })
     const manifest: Manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
     for (const file of [manifest.bin.flotilla, 'package.json']) {
       await mkdir(dirname(join(folder, file)), { recursive: true })

@@ -1,8 +1,7 @@
-/** Earlier releases and commits, which run beside this one. */
+/** Earlier releases, which run beside this one. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { cp, readFile, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { buildOnce, cache } from './optional-programs.ts'
@@ -22,12 +21,6 @@ export const releases = {
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
 export const released = releases['0.7.0']
-
-interface Checkout extends AsyncDisposable {
-  readonly folder: string
-  /** Path of `bin.js`. */
-  readonly program: string
-}
 
 /** Whether the clone contains the commit. It may have no history. */
 export async function isKnown(commit: string): Promise<boolean> {
@@ -62,24 +55,4 @@ export async function fitConfigTo(command: readonly string[], folder: string): P
   delete config.flotilla.config_format
   if (config.flotilla.repin_pins_at_once === 'auto') delete config.flotilla.repin_pins_at_once
   await writeFile(file, JSON.stringify(config))
-}
-
-/** A temporary checkout of any commit. @param options.withTools also what is needed to compile it */
-export async function checkout(commit: string, { withTools = false }: { readonly withTools?: boolean } = {}): Promise<Checkout> {
-  const folder = await mkdtemp(join(tmpdir(), 'flotilla-earlier-'))
-  const remove = async () => {
-    await run('git', ['worktree', 'remove', '--force', folder], { cwd: root }).catch(() => {}) // fails if the worktree was not added
-    await rm(folder, { recursive: true, force: true })
-  }
-  try {
-    await run('git', ['worktree', 'add', '--detach', folder, commit], { cwd: root })
-    const locked = (where: string) => readFile(join(where, 'package-lock.json'), 'utf8')
-    if ((await locked(folder)) === (await locked(root))) await symlink(join(root, 'node_modules'), join(folder, 'node_modules'))
-    // No package needs its scripts: the store comes compiled, and Node.js is this one.
-    else await run('npm', ['ci', '--ignore-scripts', ...(withTools ? [] : ['--omit=dev'])], { cwd: folder })
-    return { folder, program: join(folder, 'cli/bin.js'), [Symbol.asyncDispose]: remove }
-  } catch (error) {
-    await remove()
-    throw error
-  }
 }

@@ -1,4 +1,4 @@
-/** One bad member of etcd is no outage. `npm run bench -- etcd-failover` measures how long the pause is. */
+/** One bad member of etcd is no outage. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http2'

@@ -1,4 +1,4 @@
-/** Which follower holds which pin, at the scale of a small community. `bench/followers.ts` has ten thousand followers. */
+/** Which follower holds which pin, at the scale of a small community. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { budget, headroomsOf, levelOf, Round } from '../../../../../cluster/features/followers/format/share.ts'
