@@ -56,7 +56,8 @@ export function ipfsProxyPage(): string {
     [
       'Set the level by `flotilla.pin_wait`. Its value `available` also applies to deploys, and to `--wait` and the REST API without a level.',
       'For a single call, use the header `X-Flotilla-Wait: <level>` or the option `flotilla-wait=<level>`; the option takes precedence.',
-      'Any other value is refused with status 400.'
+      'Any other value is refused with status 400.',
+      'For many pins, use `committed`, concurrent calls or [an import](../import.md): by default, each call waits for the Kubos.'
     ].join('\n'),
     [
       '- `pin add --progress` shows the peer that is furthest, twice a second, in nodes and bytes.',
