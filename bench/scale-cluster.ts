@@ -105,13 +105,16 @@ export class ScaleCluster implements AsyncDisposable {
   }
 
   /** Waits for a list with at least so many pins, through the proxy. */
-  async serves(door: string, least: number): Promise<Served> {
-    const url = `http://127.0.0.1:${/\/tcp\/(\d+)/.exec(door)?.[1]}/api/v0/pin/ls?type=recursive&stream=true`
+  serves(door: string, least: number): Promise<Served> {
+    return this.#lists('POST', `http://127.0.0.1:${/\/tcp\/(\d+)/.exec(door)?.[1]}/api/v0/pin/ls?type=recursive&stream=true`, least)
+  }
+
+  async #lists(method: string, url: string, least: number): Promise<Served> {
     const began = performance.now()
     for (let last = 'nothing'; performance.now() - began < 180_000; ) {
       const asked = performance.now()
       try {
-        const { lines, firstMs } = await linesOf(url)
+        const { lines, firstMs } = await linesOf(method, url)
         if (lines >= least) return { firstMs: asked + firstMs - began, wholeMs: performance.now() - began }
         last = `${lines} pins`
       } catch (error) {
@@ -156,7 +159,8 @@ export class ScaleCluster implements AsyncDisposable {
     let daemon: ChildProcess | undefined
     const { written, value } = await this.write(to, clients, () => {
       daemon = this.begin({ dir }, { words: ['--bootstrap', `/ip4/127.0.0.1/tcp/${this.#cluster.basePort + 2}`], variables })
-      return this.serves(at(1), least)
+      // The IPFS proxy of a peer that has never reached its Kubo cannot tell who may call it.
+      return this.#lists('GET', `http://127.0.0.1:${port}/allocations`, least)
     })
     const memory = memoryMiB(daemon?.pid ?? 0)
     const { id } = JSON.parse(await readFile(join(dir, 'identity.json'), 'utf8'))
@@ -182,10 +186,10 @@ function pidOf({ dir }: LocalPeer): number {
 }
 
 /** @throws Error where it is not answered by a list, or the list ends early */
-function linesOf(url: string): Promise<{ lines: number; firstMs: number }> {
+function linesOf(method: string, url: string): Promise<{ lines: number; firstMs: number }> {
   return new Promise((resolve, reject) => {
     const began = performance.now()
-    const outgoing = request(url, { method: 'POST', agent: false }, answer => {
+    const outgoing = request(url, { method, agent: false }, answer => {
       let lines = 0
       let firstMs = 0
       if (answer.statusCode !== 200) {
