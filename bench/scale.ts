@@ -3,7 +3,7 @@
  * import, commits, memory, full list, restart after kill -9, the gap where a leader is killed or stopped, and a fourth peer that joins under load.
  *
  * Environment: KUBO_BIN; SIZES (default 10000,100000,1000000); OUT, a folder that gets `scale.svg`.
- * It ends with the table for `docs/measurements.md`.
+ * It takes about 35 minutes, and ends with the table for `docs/measurements.md`.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { cpus, tmpdir } from 'node:os'
