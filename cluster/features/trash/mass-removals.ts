@@ -73,7 +73,7 @@ export const massRemovalMs = 86_400_000
 /** This limit bounds the size of reports. The smallest mass removals are dropped. */
 const massRemovalsMax = 20
 const tickMs = 1_000
-/** New pins may be the removed ones, from a backup. Recounting for them and for further removals takes at most this share of the time. */
+/** New pins may be the removed ones, from a backup. Recounting for them takes at most this share of the time. */
 const dutyCycle = 0.02
 const recountMsMin = 5_000
 /** Once this many requests are known to be missing, the others are counted without a look at their pins. */
@@ -194,10 +194,15 @@ export class MassRemovals {
       one.held = known.has(one) ? one.held + held : Math.max(one.held, held)
       // While the trash changes, the recount waits: it would slow a large removal or restore down.
       if (trash.some(({ before }) => before && covers(one, before))) this.#recountIn(tickMs, [one])
-      else if (one.recountMs === undefined) {
-        if (covered.length > 0 || changes.some(({ after }) => after !== undefined)) this.#recountIn(this.#pauseMs, [one])
-      } else if (covered.length > 0) one.recountMs = Math.max(one.recountMs, this.#parts.clock.monotonicMs() + tickMs)
+      else if (covered.length > 0) this.#recountAfterRemoval(one)
+      else if (one.recountMs === undefined && changes.some(({ after }) => after !== undefined)) this.#recountIn(this.#pauseMs, [one])
     }
+  }
+
+  /** A further removal is counted as it arrives, so it only postpones a planned recount, and never brings one forward. */
+  #recountAfterRemoval(one: MassRemoval): void {
+    if (one.recountMs === undefined) this.#recountIn(this.#pauseMs, [one])
+    else one.recountMs = Math.max(one.recountMs, this.#parts.clock.monotonicMs() + tickMs)
   }
 
   #raise({ isDrift, ...burst }: Burst): void {
