@@ -6,6 +6,9 @@
  * Each cluster runs the cases twice. While it is `new`, it has taken only 300 uploads: V8 is still compiling the peers' code, and the
  * Kubos are creating the folders of their blocks. It is `warm` after 3,000 further uploads, and more would change nothing.
  *
+ * The speed of a shared machine can halve within minutes. So all clusters run at once, each case is given to one right after the other, and
+ * a ratio is the median of those of the rounds.
+ *
  * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, release (the last one), kubo (one, alone), or the path of another
  * checkout; ROUNDS, each with new clusters (3); CASES, a regular expression for those after the first two; SCALE, which multiplies the
  * calls (1); TMPDIR (/var/tmp); KUBO_BIN.
@@ -27,10 +30,25 @@ interface StoredFile {
   readonly bytes: Buffer
 }
 
+interface Cluster {
+  readonly system: string
+  readonly members: readonly Member[]
+  readonly agent: Agent
+  /** What the cases of this pass have added. */
+  readonly files: StoredFile[]
+}
+
 interface Load {
   readonly clients: number
   readonly calls: number
+  readonly call: (cluster: Cluster, turn: number) => Promise<unknown>
+}
+
+interface Case extends Load {
+  readonly name: string
   readonly rootsEach?: number
+  /** The system that has no such call. */
+  readonly notFor?: string
 }
 
 interface Pass {
@@ -39,6 +57,7 @@ interface Pass {
 }
 
 interface Result {
+  readonly round: number
   readonly system: string
   readonly name: string
   readonly perSecond: number
@@ -61,27 +80,25 @@ const releaseFolder = systems.includes('release') ? resolve(await releasedProgra
 
 await isolate()
 const hosts: Host[] = []
-while (hosts.length < memberCount) hosts.push(await Host.open(hosts.length + 1, { mbit: 0, roundTripMs: 0 }))
+while (hosts.length < memberCount * systems.length) hosts.push(await Host.open(hosts.length + 1, { mbit: 0, roundTripMs: 0 }))
 const results: Result[] = []
-for (let round = 1; round <= rounds; round++)
-  for (const system of systems) {
-    console.log(`round ${round} of ${rounds}: ${system}`)
-    await using opened = new AsyncDisposableStack()
-    const members = await start(system === 'release' ? releaseFolder : system, opened)
-    try {
-      await runCases(system, members, { state: 'new', warmUpCalls: 3 * unit })
-      await runCases(system, members, { state: 'warm', warmUpCalls: 30 * unit })
-    } catch (error) {
-      // ipfs-cluster can stop answering under this load.
-      if (system !== 'ipfs-cluster') throw error
-      console.log(`the rest of this round of ipfs-cluster is left out: ${error}`)
-    }
+for (let round = 1; round <= rounds; round++) {
+  await using opened = new AsyncDisposableStack()
+  const clusters = new Set<Cluster>()
+  console.log(`round ${round} of ${rounds}: starting ${systems.join(', ')}`)
+  for (const [at, system] of systems.entries()) {
+    const members = await start(system === 'release' ? releaseFolder : system, hosts.slice(at * memberCount), opened)
+    const agent = opened.adopt(new Agent({ keepAlive: true }), agent => agent.destroy())
+    clusters.add({ system, members, agent, files: [] })
   }
+  await runPass(round, clusters, { state: 'new', warmUpCalls: 3 * unit })
+  await runPass(round, clusters, { state: 'warm', warmUpCalls: 30 * unit })
+}
 report()
 
-async function start(system: string, opened: AsyncDisposableStack): Promise<readonly Member[]> {
+async function start(system: string, free: readonly Host[], opened: AsyncDisposableStack): Promise<readonly Member[]> {
   const settings = { system, replication: 2, isInMemory: false, hasDefaultKubo: true, hashesOnRead: true }
-  const members = hosts.slice(0, system === 'kubo' ? 1 : memberCount).map(host => opened.use(new Member(host, settings)))
+  const members = free.slice(0, system === 'kubo' ? 1 : memberCount).map(host => opened.use(new Member(host, settings)))
   await Promise.all(members.map(member => member.init()))
   for (const [at, member] of members.entries()) await member.start(members.slice(0, at))
   if (system === 'kubo') return members
@@ -91,72 +108,105 @@ async function start(system: string, opened: AsyncDisposableStack): Promise<read
   return members
 }
 
-async function runCases(system: string, members: readonly Member[], { state, warmUpCalls }: Pass): Promise<void> {
-  const peers = members.flatMap(({ peer }) => peer?.pid ?? [])
-  const kubos = members.flatMap(({ kubo }) => kubo?.pid ?? [])
-  const agent = new Agent({ keepAlive: true })
-  const files: StoredFile[] = []
-  const call = (turn: number, path: string, form?: Buffer): Promise<Buffer> => {
-    const { host, peer } = members[turn % members.length] as Member
-    return post(agent, { host: host.controlAddress, port: peer ? 9095 : 5001, path: `/api/v0/${path}` }, form)
+async function runPass(round: number, clusters: Set<Cluster>, { state, warmUpCalls }: Pass): Promise<void> {
+  console.log(`round ${round} of ${rounds}: ${state} clusters`)
+  const measure = async (chosen: Case): Promise<void> => {
+    if (!chosen.name.startsWith('add,') && !chosenCases.test(chosen.name)) return
+    await forEach(clusters, async cluster => {
+      if (cluster.system === chosen.notFor) return
+      results.push({ round, system: cluster.system, name: `${chosen.name} | ${state}`, ...(await measured(cluster, chosen)) })
+    })
   }
 
-  const add = async (turn: number): Promise<void> => {
-    const bytes = randomBytes(fileBytes)
-    const answer = await call(turn, 'add', formOf([bytes]))
-    files.push({ cid: JSON.parse(String(answer).trim().split('\n').at(-1) ?? '').Hash, bytes })
-  }
-  const removeFrom = (first: number) => (turn: number) => call(turn, `pin/rm?arg=${files[first + turn]?.cid}`)
-  const pinInline = (turn: number): Promise<Buffer> => {
-    const path = `/pins/${inline(`${state} ${turn}`)}?replication-min=-1&replication-max=-1`
-    return post(agent, { host: (members[0] as Member).host.controlAddress, port: 9094, path })
-  }
-  const addMany = async (): Promise<void> => {
-    const answer = await call(0, 'add', formOf(Array.from({ length: filesInOneCall }, () => randomBytes(fileBytes))))
-    if (String(answer).trim().split('\n').length !== filesInOneCall) throw new Error(`not all files were added: ${answer.subarray(-200)}`)
-  }
-  /** Each file is read once at each member. */
-  const catFrom = (first: number) => async (turn: number) => {
-    const { cid, bytes } = files[first + Math.floor(turn / memberCount)] as StoredFile // enough were added
-    if (!bytes.equals(await call(turn, `cat?arg=${cid}`))) throw new Error(`${cid} has other bytes`)
-  }
-  const measure = async (name: string, { clients, calls, rootsEach = 1 }: Load, one: (turn: number) => Promise<unknown>): Promise<void> => {
-    if (!name.startsWith('add,') && !chosenCases.test(name)) return
-    const roots = calls * rootsEach
-    const [peersBefore, kubosBefore] = [cpuMs(peers), cpuMs(kubos)]
-    const seconds = await inTurns(clients, calls, one)
-    await settled([...peers, ...kubos], 60_000, { share: 0.3 })
-    const costs = { peersMs: (cpuMs(peers) - peersBefore) / roots, kubosMs: (cpuMs(kubos) - kubosBefore) / roots }
-    results.push({ system, name: `${name} | ${state}`, perSecond: roots / seconds, ...costs })
-  }
-
-  await inTurns(8, warmUpCalls, add)
-  await settled([...peers, ...kubos], 60_000)
-  files.length = 0
-  await measure('add, 1 client', { clients: 1, calls: unit }, add)
-  await measure('add, 32 clients', { clients: 32, calls: 6 * unit }, add)
+  await forEach(clusters, async cluster => {
+    await inTurns(cluster, { clients: 8, calls: warmUpCalls, call: add })
+    await settled(Object.values(pidsOf(cluster)).flat(), 60_000)
+    cluster.files.length = 0
+  })
+  await measure({ name: 'add, 1 client', clients: 1, calls: unit, call: add })
+  await measure({ name: 'add, 32 clients', clients: 32, calls: 6 * unit, call: add })
   // Without this, a member could read blocks that an upload has left there.
   await sleep(3_000)
-  for (const member of members) await member.askKubo('repo/gc')
-  await measure('cat, 1 client', { clients: 1, calls: memberCount * unit }, catFrom(0))
-  await measure('cat, 32 clients', { clients: 32, calls: memberCount * 6 * unit }, catFrom(unit))
-  await measure('pin/rm, 1 client', { clients: 1, calls: unit }, removeFrom(0))
-  await measure('pin/rm, 32 clients', { clients: 32, calls: 6 * unit }, removeFrom(unit))
+  await forEach(clusters, ({ members }) => Promise.all(members.map(member => member.askKubo('repo/gc'))))
+  await measure({ name: 'cat, 1 client', clients: 1, calls: memberCount * unit, call: catFrom(0) })
+  await measure({ name: 'cat, 32 clients', clients: 32, calls: memberCount * 6 * unit, call: catFrom(unit) })
+  await measure({ name: 'pin/rm, 1 client', clients: 1, calls: unit, call: removeFrom(0) })
+  await measure({ name: 'pin/rm, 32 clients', clients: 32, calls: 6 * unit, call: removeFrom(unit) })
   // ipfs-cluster makes one folder of several files.
-  if (system !== 'ipfs-cluster') await measure('many files in one add', { clients: 1, calls: 1, rootsEach: filesInOneCall }, addMany)
-  if (system !== 'kubo') await measure('pins by CID, 64 clients', { clients: 64, calls: 30 * unit }, pinInline)
-  agent.destroy()
+  await measure({ name: 'many files in one add', clients: 1, calls: 1, rootsEach: filesInOneCall, call: addMany, notFor: 'ipfs-cluster' })
+  await measure({ name: 'pins by CID, 64 clients', clients: 64, calls: 30 * unit, call: pinInline(state), notFor: 'kubo' })
+}
+
+/** ipfs-cluster can stop answering under this load. It is then ended, and left out of the rest of the round. */
+async function forEach(clusters: Set<Cluster>, act: (cluster: Cluster) => Promise<unknown>): Promise<void> {
+  for (const cluster of clusters)
+    try {
+      await act(cluster)
+    } catch (error) {
+      if (cluster.system !== 'ipfs-cluster') throw error
+      console.log(`the rest of this round of ipfs-cluster is left out: ${error}`)
+      clusters.delete(cluster)
+      await Promise.all(cluster.members.map(member => member.kill()))
+    }
+}
+
+async function measured(cluster: Cluster, chosen: Case): Promise<Pick<Result, 'perSecond' | 'peersMs' | 'kubosMs'>> {
+  const { peers, kubos } = pidsOf(cluster)
+  const roots = chosen.calls * (chosen.rootsEach ?? 1)
+  const [peersBefore, kubosBefore] = [cpuMs(peers), cpuMs(kubos)]
+  const seconds = await inTurns(cluster, chosen)
+  await settled([...peers, ...kubos], 60_000, { share: 0.3 })
+  return { perSecond: roots / seconds, peersMs: (cpuMs(peers) - peersBefore) / roots, kubosMs: (cpuMs(kubos) - kubosBefore) / roots }
+}
+
+function pidsOf({ members }: Cluster): { readonly peers: readonly number[]; readonly kubos: readonly number[] } {
+  return { peers: members.flatMap(({ peer }) => peer?.pid ?? []), kubos: members.flatMap(({ kubo }) => kubo?.pid ?? []) }
 }
 
 /** @returns the seconds that all calls took */
-async function inTurns(clients: number, calls: number, one: (turn: number) => Promise<unknown>): Promise<number> {
+async function inTurns(cluster: Cluster, { clients, calls, call }: Load): Promise<number> {
   const startMs = performance.now()
   let next = 0
   const client = async (): Promise<void> => {
-    while (next < calls) await one(next++)
+    while (next < calls) await call(cluster, next++)
   }
   await Promise.all(Array.from({ length: clients }, client))
   return (performance.now() - startMs) / 1_000
+}
+
+async function add(cluster: Cluster, turn: number): Promise<void> {
+  const bytes = randomBytes(fileBytes)
+  const answer = await callProxy(cluster, turn, 'add', formOf([bytes]))
+  cluster.files.push({ cid: JSON.parse(String(answer).trim().split('\n').at(-1) ?? '').Hash, bytes })
+}
+
+async function addMany(cluster: Cluster): Promise<void> {
+  const answer = await callProxy(cluster, 0, 'add', formOf(Array.from({ length: filesInOneCall }, () => randomBytes(fileBytes))))
+  if (String(answer).trim().split('\n').length !== filesInOneCall) throw new Error(`not all files were added: ${answer.subarray(-200)}`)
+}
+
+/** Each file is read once at each member. */
+function catFrom(first: number): Load['call'] {
+  return async (cluster, turn) => {
+    const { cid, bytes } = cluster.files[first + Math.floor(turn / memberCount)] as StoredFile // enough were added
+    if (!bytes.equals(await callProxy(cluster, turn, `cat?arg=${cid}`))) throw new Error(`${cid} has other bytes`)
+  }
+}
+
+function removeFrom(first: number): Load['call'] {
+  return (cluster, turn) => callProxy(cluster, turn, `pin/rm?arg=${cluster.files[first + turn]?.cid}`)
+}
+
+function pinInline(label: string): Load['call'] {
+  return ({ members, agent }, turn) => {
+    const path = `/pins/${inline(`${label} ${turn}`)}?replication-min=-1&replication-max=-1`
+    return post(agent, { host: (members[0] as Member).host.controlAddress, port: 9094, path })
+  }
+}
+
+function callProxy({ members, agent }: Cluster, turn: number, path: string, form?: Buffer): Promise<Buffer> {
+  const { host, peer } = members[turn % members.length] as Member
+  return post(agent, { host: host.controlAddress, port: peer ? 9095 : 5001, path: `/api/v0/${path}` }, form)
 }
 
 function formOf(files: readonly Buffer[]): Buffer {
@@ -187,16 +237,24 @@ function report(): void {
   console.log(
     'case | cluster | system | roots a second | of ipfs-cluster | of the release | each round | CPU ms of the peers | of the Kubos'
   )
-  for (const [name, ofCase] of Map.groupBy(results, result => result.name)) {
-    const bySystem = Map.groupBy(ofCase, result => result.system)
-    const medianOf = (system: string, key: 'perSecond' | 'peersMs' | 'kubosMs'): number =>
-      median(bySystem.get(system)?.map(result => result[key]) ?? [])
-    for (const [system, ofSystem] of bySystem) {
-      const rate = medianOf(system, 'perSecond')
-      const ratios = ['ipfs-cluster', 'release'].map(other => (bySystem.has(other) ? (rate / medianOf(other, 'perSecond')).toFixed(2) : ''))
+  for (const [name, ofCase] of Map.groupBy(results, result => result.name))
+    for (const [system, ofSystem] of Map.groupBy(ofCase, result => result.system)) {
+      const medianOf = (key: 'perSecond' | 'peersMs' | 'kubosMs'): number => median(ofSystem.map(result => result[key]))
+      const ratios = ['ipfs-cluster', 'release'].map(other =>
+        ratioText(
+          ofSystem,
+          ofCase.filter(result => result.system === other)
+        )
+      )
       const each = ofSystem.map(({ perSecond }) => perSecond.toFixed(0)).join(' ')
-      const costs = [medianOf(system, 'peersMs').toFixed(1), medianOf(system, 'kubosMs').toFixed(1)]
-      console.log([name, system, rate.toFixed(0), ...ratios, each, ...costs].join(' | '))
+      const costs = [medianOf('peersMs').toFixed(1), medianOf('kubosMs').toFixed(1)]
+      console.log([name, system, medianOf('perSecond').toFixed(0), ...ratios, each, ...costs].join(' | '))
     }
-  }
+}
+
+function ratioText(own: readonly Result[], others: readonly Result[]): string {
+  const ratios = own.flatMap(({ round, perSecond }) =>
+    others.filter(other => other.round === round).map(other => perSecond / other.perSecond)
+  )
+  return ratios.length > 0 ? median(ratios).toFixed(2) : ''
 }
