@@ -1,5 +1,6 @@
-/** Tells the members in the same place from distant ones. It measures only while it is asked, so an idle peer makes no calls. */
+/** Tells the members in the same place from distant ones. It measures a new connection, and later only while it is asked, so an idle peer makes no calls. */
 import type { Clock } from '../../src/runtime/clock.ts'
+import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
 import { empty, endpoint } from './endpoint.ts'
 import type { Rpc } from './rpc.ts'
@@ -12,21 +13,34 @@ const nearMs = 10
 /** The pause after a slower answer, as a multiple of its time. */
 const pauseFactor = 20
 const pauseAfterErrorMs = 10_000
+/** A new connection is measured for longer than that pause, because the member may still be starting. */
+const firstPings = { count: 15, intervalMs: 1_000 } as const
+
+export interface DistancesParts {
+  readonly rpc: Rpc
+  readonly clock: Pick<Clock, 'monotonicMs' | 'sleep'>
+  readonly tasks: Pick<Tasks, 'run'>
+}
 
 export class Distances {
   readonly #rpc: Rpc
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: DistancesParts['clock']
+  readonly #tasks: DistancesParts['tasks']
   /** For the present connection to each member. `nextMs` is the earliest time of the next ping. */
   readonly #known = new Map<PeerId, { isNear: boolean; nextMs: number }>()
 
-  constructor({ rpc, clock }: { readonly rpc: Rpc; readonly clock: Pick<Clock, 'monotonicMs'> }) {
+  constructor({ rpc, clock, tasks }: DistancesParts) {
     this.#rpc = rpc
     this.#clock = clock
+    this.#tasks = tasks
   }
 
   start(): Disposable {
     ping.serve(this.#rpc, () => null)
-    return this.#rpc.onConnection(peer => this.#known.delete(peer))
+    return this.#rpc.onConnection((peer, isUp) => {
+      this.#known.delete(peer)
+      if (isUp) this.#tasks.run('distance of a member', signal => this.#measureNew(peer, signal))
+    })
   }
 
   /** `false` until a ping has shown it. */
@@ -40,6 +54,14 @@ export class Distances {
   /** Members that are away do not count. */
   areNear(members: readonly PeerId[]): boolean {
     return members.every(peer => peer === this.#rpc.self || !this.#rpc.isConnected(peer) || this.isNear(peer))
+  }
+
+  /** Measures before calls need the result: under full load, every ping waits so long that a near member looks distant. */
+  async #measureNew(peer: PeerId, signal: AbortSignal): Promise<void> {
+    for (let count = 0; count < firstPings.count; count++) {
+      await this.#clock.sleep(firstPings.intervalMs, { signal })
+      if (!this.#rpc.isConnected(peer) || this.isNear(peer)) return
+    }
   }
 
   /** Never rejects. */

@@ -39,7 +39,7 @@ export function buildPeers(
   const isConnected = (peer: PeerId) => network.isConnected(peer)
   const absences = new Absences({ self, members, isConnected, monitor, kuboGoneMs: () => tracker.kuboGoneMs, clock })
   const lag = new LagDetector({ clock })
-  const distances = new Distances({ rpc: network, clock })
+  const distances = new Distances({ rpc: network, clock, tasks: lower.tasks })
   // Without them, a peer that restarts during the outage of a region would take the absent members off their pins.
   const storedTags = new StoredField({ store: lower.store, members, reported: peer => monitor.of(peer)?.report.tags }, 'tags')
   // The roster needs the duties and the removals, which need the roster.

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Distances } from '../../../cluster/net/distances.ts'
 import type { Rpc } from '../../../cluster/net/rpc.ts'
+import { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { ManualClock } from '../../support/manual-clock.ts'
 
@@ -14,14 +15,15 @@ function world(roundTripMs: number) {
     self: 'self',
     handle() {},
     isConnected: () => link.isUp,
-    onConnection: (listener: (peer: PeerId) => void) => void (link.reconnect = () => listener(other)),
+    onConnection: (listener: (peer: PeerId, isUp: boolean) => void) => void (link.reconnect = () => listener(other, link.isUp)),
     async call() {
       link.pings++
       await clock.sleep(link.roundTripMs)
       return link.servesPings ? new Uint8Array() : Promise.reject(new Error('unknown method'))
     }
   }
-  const distances = new Distances({ rpc: rpc as unknown as Rpc, clock }) // all that it uses
+  const tasks = new Tasks((_, error) => assert.ifError(error))
+  const distances = new Distances({ rpc: rpc as unknown as Rpc, clock, tasks }) // all that it uses
   distances.start()
   /** Asks every 10 ms for a second. */
   const isNearInTheEnd = async () => {
@@ -31,7 +33,7 @@ function world(roundTripMs: number) {
     }
     return distances.areNear([other])
   }
-  return { link, isNearInTheEnd }
+  return { link, clock, isNearInTheEnd }
 }
 
 test('a member is near after one quick answer, until its connection changes', async () => {
@@ -48,6 +50,27 @@ test('a member that was only busy is pinged again', async () => {
   assert.equal(await isNearInTheEnd(), false)
   link.roundTripMs = 1
   assert.ok(await isNearInTheEnd())
+})
+
+test('a new connection is measured before the load begins, also if the member was still starting', async () => {
+  const { link, clock, isNearInTheEnd } = world(1)
+  link.servesPings = false
+  link.reconnect()
+  await clock.advance(2_000)
+  link.servesPings = true
+  await clock.advance(20_000)
+  link.roundTripMs = 30
+  assert.deepEqual([await isNearInTheEnd(), link.pings], [true, 2])
+})
+
+test('an idle peer stops pinging a distant member', async () => {
+  const { link, clock } = world(80)
+  link.reconnect()
+  await clock.advance(20_000)
+  const { pings } = link
+  await clock.advance(600_000)
+  assert.ok(pings > 0)
+  assert.equal(link.pings, pings)
 })
 
 test('a member of the last release is never near, and one that is away does not count', async () => {
