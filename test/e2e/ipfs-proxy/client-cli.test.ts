@@ -35,6 +35,8 @@ const lines: readonly (string | { readonly sorted: string } | { readonly status:
   'add -n {file}',
   'add --pin=false {file}',
   'add --to-files=/mfs {file}',
+  // Kubo stores the new root of MFS only once it is read, which the peer may do at any time. So both sides store it now.
+  'files stat /',
   'add -q --chunker=size-1024 --trickle {big}',
   'add --nope {file}',
   'add {missing}',
