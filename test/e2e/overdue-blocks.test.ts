@@ -125,7 +125,8 @@ test('a tree comes from a member whose Bitswap sends nothing', async () => {
 })
 
 test('a read gets its blocks from a member whose Bitswap sends nothing, also while pins come and go', async () => {
-  const root = dags.tree(4, 3)
+  // While Bitswap brings those pins, each of these 13 blocks may wait up to three seconds for it.
+  const root = dags.tree(3, 2)
   await clientOf(mute).batches.write([...dags.below(root)], { purpose: 'restore' })
   const expected = await fetch(`${mute.url}/api/v0/dag/export?arg=${root}`, { method: 'POST' }).then(answer => answer.bytes())
   let hasEnded = false

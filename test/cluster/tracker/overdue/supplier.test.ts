@@ -221,3 +221,16 @@ test('a read that lasts is served while no pin runs, also when pins end meanwhil
   await clock.advance(5_000)
   assert.equal(kubo.readings, readings)
 })
+
+test('while Bitswap brings the blocks of other pins, each block of a read waits for it, but at most three seconds', async () => {
+  const { clock, dags, kubo, supplier, want } = world({ hasFetch: false })
+  using _read = supplier.serveRead()
+  want(dags.chain(20))
+  for (let count = 0; count < 3 * 21 + 1; count++) {
+    const byBitswap = want(blockOf(Buffer.from(`from outside ${count}`)).cid)
+    await clock.advance(1_000)
+    kubo.wants.delete(byBitswap)
+    if (count === 10) assert.ok(kubo.supplied.length <= 11, `${kubo.supplied.length} blocks`)
+  }
+  assert.equal(kubo.supplied.length, 21)
+})
