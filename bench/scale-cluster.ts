@@ -159,7 +159,7 @@ export class ScaleCluster implements AsyncDisposable {
     let daemon: ChildProcess | undefined
     const { written, value } = await this.write(to, clients, () => {
       daemon = this.begin({ dir }, { words: ['--bootstrap', `/ip4/127.0.0.1/tcp/${this.#cluster.basePort + 2}`], variables })
-      // The new peer has no Kubo, and its IPFS proxy answers `pin/ls` with status 502.
+      // The new peer has never reached a Kubo, so its IPFS proxy cannot tell who may call it, and answers with status 502.
       return this.#lists('GET', `http://127.0.0.1:${port}/allocations`, least)
     })
     const memory = memoryMiB(daemon?.pid ?? 0)

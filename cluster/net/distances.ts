@@ -13,7 +13,7 @@ const nearMs = 10
 /** The pause after a slower answer, as a multiple of its time. */
 const pauseFactor = 20
 const pauseAfterErrorMs = 10_000
-/** A new connection is measured for longer than that pause, because the member may still be starting. */
+/** Chances to ping a new connection. They outlast `pauseAfterErrorMs`, because a member that is still starting fails the first ping. */
 const firstPings = { count: 15, intervalMs: 1_000 } as const
 
 export interface DistancesParts {
