@@ -71,7 +71,7 @@ export const healthCommand = command({
       })
     else {
       notes.push(...describeBackup(overview), ...(await outsideCopies(client)))
-      if (process.stdout.isTTY && own === undefined) await showScreen(overview, await shortageOf(client), notes, options)
+      if (process.stdout.isTTY && own === undefined) await showScreen(overview, await shortageOf(client, overview), notes, options)
       else {
         for (const [at, problem] of problems.entries()) printLine(`${problem}${ageOf(problemDetails[at])}`)
         // Not on stdout, which is empty if all is well.

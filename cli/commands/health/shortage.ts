@@ -1,12 +1,35 @@
 /** The count of copies, for `status` and `health`. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
+import { unfinishedCopies } from '../../../src/api/json/shortage.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { hasSinglePointOfFailure, toleranceText } from '../../../src/status/tolerance.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Overview, Shortage, ShortageKind } from '../../../src/types.ts'
 
-export async function shortageOf(client: FlotillaClient): Promise<Shortage | null> {
+/** The leader counts every second and reports every two. With many pins it counts more rarely, so the wait has a limit. */
+const recount = { pollMs: 250, pollsMax: 16 }
+
+type CountingClient = Pick<FlotillaClient, 'shortage'>
+
+/**
+ * A count can be seconds older than `overview`, and so miss the last copies of a pin that was just added. If it finds a shortage for which
+ * `overview` shows no cause, this waits for the next count.
+ */
+export async function shortageOf(client: CountingClient, overview: Pick<Overview, 'copies' | 'problems'>): Promise<Shortage | null> {
+  const startMs = performance.now()
+  let shortage = await lastCount(client)
+  if (overview.problems.length > 0 || unfinishedCopies(overview) > 0) return shortage
+  const mayBeOutdated = (count: Shortage | null): boolean => count !== null && count.short > 0 && count.ageMs > performance.now() - startMs
+  for (let polls = 0; polls < recount.pollsMax && mayBeOutdated(shortage); polls++) {
+    await sleep(recount.pollMs)
+    shortage = (await lastCount(client)) ?? shortage
+  }
+  return shortage
+}
+
+async function lastCount(client: CountingClient): Promise<Shortage | null> {
   try {
     return await client.shortage()
   } catch (error) {

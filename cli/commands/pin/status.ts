@@ -109,7 +109,11 @@ async function show(client: FlotillaClient, { cid, filter, shortage, weakest, ..
     if (own !== undefined) return showRestricted(own, options)
     if (options.json) printJson(overviewJson.write(overview))
     else if (process.stdout.isTTY) await showScreen(client, overview)
-    else printLines([...describeOverview(overview, await shortageOf(client)), ...(await outsideCopies(client)).flatMap(line => ['', line])])
+    else
+      printLines([
+        ...describeOverview(overview, await shortageOf(client, overview)),
+        ...(await outsideCopies(client)).flatMap(line => ['', line])
+      ])
     return
   }
   const status = await client.status(cid, { local: options.local })
@@ -168,7 +172,7 @@ const optionalHeads = ['CHECKED', 'LAG', 'PINNING', 'QUEUED']
 
 async function showScreen(client: FlotillaClient, overview: Overview): Promise<void> {
   const { Screen } = await import('../health/screen.ts')
-  const shortage = await shortageOf(client)
+  const shortage = await shortageOf(client, overview)
   const peers = overview.peers.toSorted(byName)
   const screen = new Screen(overview, shortage)
   screen.addTable([peerTable(peers), ...optionalHeads.map((_, at) => peerTable(peers, optionalHeads.slice(0, at + 1)))])

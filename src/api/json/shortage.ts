@@ -42,8 +42,13 @@ type Totals = Pick<Overview, 'pins' | 'copies'>
 /** Whether the count covers the pins and the unfinished copies that the peers report now. */
 export function isCurrent(shortage: Shortage | null, { pins, copies }: Totals): shortage is Shortage {
   if (shortage === null || shortage.pins < pins) return false
+  return shortage.short > 0 || unfinishedCopies({ copies }) === 0
+}
+
+/** The copies that are queued, running or failed, by the reports of the peers. */
+export function unfinishedCopies({ copies }: Pick<Overview, 'copies'>): number {
   const { pinning = 0, pin_queued: queued = 0, pin_error: failed = 0 } = copies
-  return shortage.short > 0 || pinning + queued + failed === 0
+  return pinning + queued + failed
 }
 
 /** Whether every pin is known to have all the copies that were asked for. */

@@ -1,9 +1,10 @@
 /** The last lines of `flotilla status`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { shortageOf } from '../../../cli/commands/health/shortage.ts'
 import { describeHealth, describeScrubs } from '../../../cli/commands/pin/status.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
-import type { PeerId } from '../../../src/types.ts'
+import type { PeerId, Shortage } from '../../../src/types.ts'
 
 const overview = { pins: 9, copies: { pinned: 18 }, problems: [] }
 const counted = { ageMs: 0, pins: 9, short: 0, unreachable: 0, arriving: 0 }
@@ -27,6 +28,28 @@ test('each figure comes with the command that lists its pins', () => {
     'Problems:',
     '- b is away'
   ])
+})
+
+/** A peer that answers with these counts in turn, and then repeats the last one. */
+function counting(...counts: (Shortage | null)[]) {
+  const peer = { calls: 0, shortage: async () => counts[Math.min(peer.calls++, counts.length - 1)] ?? null }
+  return peer
+}
+const oldShortage = { ...counted, short: 1, ageMs: 60_000 }
+
+test('a shortage from before the last copy was pinned is replaced by the next count', async () => {
+  assert.deepEqual(await shortageOf(counting(oldShortage, oldShortage, counted), overview), counted)
+})
+
+test('a shortage is shown if the next count confirms it, and if no count follows', async () => {
+  const confirmed = { ...counted, short: 2 }
+  assert.deepEqual(await shortageOf(counting(oldShortage, confirmed, counted), overview), confirmed)
+  assert.deepEqual(await shortageOf(counting(oldShortage, null), overview), oldShortage)
+})
+
+test('a shortage that has a cause is shown without a wait', async () => {
+  for (const cause of [{ problems: ['b is away'] }, { copies: { pinned: 17, pinning: 1 } }])
+    assert.deepEqual(await shortageOf(counting(oldShortage, counted), { ...overview, ...cause }), oldShortage)
 })
 
 test('running scrubs and the ends of the last ones are shown for the peers that have copies and report them', () => {
