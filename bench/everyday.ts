@@ -7,7 +7,7 @@
  * Kubos are creating the folders of their blocks. It is `warm` after 3,000 further uploads, and more would change nothing.
  *
  * The speed of a shared machine can halve within minutes. So all clusters run at once, each case is given to one right after the other, and
- * a ratio is the median of those of the rounds.
+ * a ratio is the median of those of the rounds. The order changes with the round, because a cluster can slow down the one that follows it.
  *
  * Environment: SYSTEMS, separated by commas: ipfs-cluster, flotilla, release (the last one), kubo (one, alone), or the path of another
  * checkout; ROUNDS, each with new clusters (3); CASES, a regular expression for those after the first two; SCALE, which multiplies the
@@ -85,8 +85,9 @@ const results: Result[] = []
 for (let round = 1; round <= rounds; round++) {
   await using opened = new AsyncDisposableStack()
   const clusters = new Set<Cluster>()
-  console.log(`round ${round} of ${rounds}: starting ${systems.join(', ')}`)
-  for (const [at, system] of systems.entries()) {
+  const order = orderOf(round)
+  console.log(`round ${round} of ${rounds}: starting ${order.join(', ')}`)
+  for (const [at, system] of order.entries()) {
     const members = await start(system === 'release' ? releaseFolder : system, hosts.slice(at * memberCount), opened)
     const agent = opened.adopt(new Agent({ keepAlive: true }), agent => agent.destroy())
     clusters.add({ system, members, agent, files: [] })
@@ -95,6 +96,11 @@ for (let round = 1; round <= rounds; round++) {
   await runPass(round, clusters, { state: 'warm', warmUpCalls: 30 * unit })
 }
 report()
+
+/** The first system moves back by one place in each round, so that each of the others follows it in turn. */
+function orderOf(round: number): readonly string[] {
+  return systems.slice(1).toSpliced((round - 1) % systems.length, 0, ...systems.slice(0, 1))
+}
 
 async function start(system: string, free: readonly Host[], opened: AsyncDisposableStack): Promise<readonly Member[]> {
   const settings = { system, replication: 2, isInMemory: false, hasDefaultKubo: true, hashesOnRead: true }
