@@ -18,7 +18,7 @@ const releasedOperations = ['invitations', 'machines', 'tokens', 'changes', 'tra
  */
 export const releasedTables: ReadonlySet<string> = new Set([
   ...['publications', 'deny', 'names', 'removed-names', 'backups', 'backup-targets'],
-  ...['balance', 'config', 'gc-pause']
+  ...['balance', 'config', 'gc-pause', 'auto-balance']
 ])
 
 export interface CapabilitiesParts {

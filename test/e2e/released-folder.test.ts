@@ -30,7 +30,9 @@ for (const [consensus, version] of [
   ['raft', '0.6.0'],
   ['etcd', '0.6.0'],
   ['raft', '0.7.0'],
-  ['etcd', '0.7.0']
+  ['etcd', '0.7.0'],
+  ['raft', '0.8.0'],
+  ['etcd', '0.8.0']
 ] as const) {
   const skip = reason || (consensus === 'etcd' && withoutEtcd)
   // Evidence for: Upgrade

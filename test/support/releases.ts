@@ -17,10 +17,11 @@ export const releases = {
   '0.4.0': 'f4de16157e0e1a78a6dfed95f4608b3c5275f16a',
   '0.5.0': '0e1bb1727a61a2d496504d34b28dc3499d639c04',
   '0.6.0': '5b4a2f4b2811e872ee52e1c0e121a3f336efb510',
-  '0.7.0': '0de2b56f7488b422bd659e7497bed234d8c8e023'
+  '0.7.0': '0de2b56f7488b422bd659e7497bed234d8c8e023',
+  '0.8.0': '54e9933edf641c66938f53964c92b0d53fb62363'
 } as const
 /** The last release: its clusters must be upgradable one peer at a time. */
-export const released = releases['0.7.0']
+export const released = releases['0.8.0']
 
 /** Whether the clone contains the commit. It may have no history. */
 export async function isKnown(commit: string): Promise<boolean> {
