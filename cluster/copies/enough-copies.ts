@@ -1,5 +1,8 @@
-/** Decides whether a pin has enough copies. Every pin needs at least one, and members that share a Kubo count as one copy. */
-import type { CopyLevel } from '../../src/api/copy-levels.ts'
+/**
+ * Decides whether a pin has enough copies, for every call that waits for them. Success means that the content survives the loss of any one
+ * machine, unless the cluster has only one, or the caller's minimum is 1. Members that share a Kubo count as one copy.
+ */
+import { type CopyLevel, safeCopies } from '../../src/api/copy-levels.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { CopyProgress, PeerId, Pin, PinProgress } from '../../src/types.ts'
 import { isFaultOfKubo } from '../kubo/copy-errors.ts'
@@ -14,6 +17,8 @@ export interface KnownPeer {
   readonly ipfsId: string | null
   readonly ipfsAddresses: readonly string[]
   readonly isAlive: boolean
+  /** It has no vote, as while it joins. */
+  readonly isLearner?: boolean | undefined
   /** See `GcGuard.isCollecting`. */
   readonly isCollecting?: boolean | undefined
   /** Why it cannot take a copy now. Absent if it can. */
@@ -36,6 +41,7 @@ export interface WaitState {
 /**
  * Counts the copies of a pin. `all` wants one on every holder, whatever its state. `available` wants the minimum, and the copies of
  * the available holders: the others catch up later. `min` wants these too if every peer was asked for, but settles for a majority.
+ * With a minimum of 1, a second copy is still awaited as long as a holder is making it.
  *
  * @param pin with the factors of the caller's request
  * @param copies may also have those of former holders, which do not count
@@ -53,9 +59,11 @@ export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: Rea
   const isSilent = (peer: KnownPeer) => isEverywhere && statusOf(peer) === 'cluster_error'
   const awaited = working.filter(peer => statusOf(peer) === 'pinned' || (isAwaited(peer) && !isSilent(peer)))
   const asksForEveryPeer = isEverywhere && (pin.replicationMin < 1 || pin.replicationMax === -1)
-  const minimum = Math.max(1, isEverywhere && !asksForEveryPeer ? Math.min(pin.replicationMin, countKubos(holders)) : pin.replicationMin)
+  const minimum = minimumOf(pin, holders)
   const beyondMinimum = waitFor === 'all' ? holders : waitFor === 'available' || asksForEveryPeer ? awaited : []
-  const wanted = Math.max(minimum, countKubos(beyondMinimum))
+  const possible = countKubos(awaited.filter(peer => statusOf(peer) !== 'pin_error'))
+  const safe = Math.min(safeCopies, possible, pin.replicationMax > 0 ? pin.replicationMax : safeCopies)
+  const wanted = Math.max(minimum, safe, countKubos(beyondMinimum))
   const pinned = countKubos(holders.filter(peer => statusOf(peer) === 'pinned'))
   const done = pinned >= wanted
   const hasMajority = waitFor === 'min' && asksForEveryPeer && pinned >= minimum && pinned > countKubos(holders) / 2
@@ -76,6 +84,17 @@ export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: Rea
     isStuck: isShort && faults.size > 0 && !areOthersFetching,
     awaitsCollection
   }
+}
+
+/** The copies without which a wait fails. */
+function minimumOf({ allocations, replicationMin, replicationMax }: Pin, holders: readonly KnownPeer[]): number {
+  if (replicationMin < 1) {
+    // A cluster of one goes on taking uploads while its second member joins.
+    const voters = holders.filter(({ isLearner }) => !isLearner)
+    return Math.max(1, Math.min(safeCopies, countKubos(voters)))
+  }
+  const isEverywhereForOthers = allocations.length === 0 && replicationMax !== -1
+  return isEverywhereForOthers ? Math.max(1, Math.min(replicationMin, countKubos(holders))) : replicationMin
 }
 
 /** Why a holder cannot get its copy now, as a clause that names it. `undefined` if it has the copy, or may still get it. */

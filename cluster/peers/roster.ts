@@ -18,6 +18,8 @@ export interface RosterParts {
   readonly self: PeerId
   readonly name: string
   readonly members: () => readonly ClusterMember[]
+  /** See `ConsensusStatus.voters`. */
+  readonly voters: () => readonly PeerId[]
   readonly isConnected: (peer: PeerId) => boolean
   readonly monitor: Pick<Monitor, 'of'>
   readonly storedTags: Pick<StoredField<Readonly<Record<string, string>>>, 'of'>
@@ -101,6 +103,7 @@ export class Roster {
   /** The members, as statuses show them. */
   get peers(): readonly KnownPeer[] {
     const leaving = this.leaving
+    const voters = this.#parts.voters()
     return this.#parts.members().map(({ id, name }) => {
       const summary = this.#summaryOf(id)
       return {
@@ -109,6 +112,7 @@ export class Roster {
         ipfsId: summary?.ipfsId ?? null,
         ipfsAddresses: summary?.ipfsAddresses ?? [],
         isAlive: this.isAlive(id),
+        ...(voters.length > 0 && !voters.includes(id) && { isLearner: true }),
         ...(summary?.isCollecting && { isCollecting: true }),
         unavailable: unavailabilityOf(this.#stateOf(id, summary, leaving))
       }

@@ -48,6 +48,7 @@ export function buildPeers(
       self,
       name: settings.name,
       members: () => consensus.members,
+      voters: () => consensus.status().voters,
       isConnected,
       monitor,
       storedTags,

@@ -25,6 +25,9 @@ const flushAt = 64 * 1024
 /** Characters of a JSON list that are buffered before its response begins. */
 const listPartLength = 1024 * 1024
 
+/** Keeps a connection open. Parsers of JSON skip it between values, and it ends no line. */
+export const heartbeat = ' '
+
 /** Name of the Fastify decorator with a signal that aborts at shutdown. Endless responses must then end. */
 export const stoppingName = 'stopping'
 
@@ -136,11 +139,19 @@ async function* listOf<T>(items: AsyncIterable<T>, toText: (item: T) => string):
   yield `${part}]`
 }
 
-async function sendLineTexts<T>(
+/** Ends a response that has begun with the error as its last line, and then resets the connection, which every client notices. */
+export function breakOff({ raw: response, request }: FastifyReply, error: unknown): void {
+  if (response.destroyed) return
+  response.write(restErrors.body(error instanceof ClusterError ? httpStatusOf(error.fault) : 500, messageOf(error)))
+  resetLater(response.socket ?? request.raw.socket)
+}
+
+/** As {@link sendTexts}, but never as a list. @param options.breaksOff an error after the first line goes to {@link breakOff} */
+export async function sendLineTexts<T>(
   reply: FastifyReply,
   items: AsyncIterable<T>,
   toText: (item: T) => string,
-  { sendsHeadAtOnce = false } = {}
+  { sendsHeadAtOnce = false, breaksOff = false } = {}
 ): Promise<void> {
   const iterator = items[Symbol.asyncIterator]()
   const first = iterator.next()
@@ -168,7 +179,8 @@ async function sendLineTexts<T>(
   let trailers: Readonly<Record<string, string>> = { [streamErrorTrailer]: '' }
   try {
     for (let item: IteratorResult<T, unknown> = early ?? (await first); !item.done; item = await iterator.next()) {
-      const isFull = lines.write(`${toText(item.value)}\n`)
+      const text = toText(item.value)
+      const isFull = lines.write(text === heartbeat ? text : `${text}\n`)
       if (isFull) await lines.flush()
       if (response.destroyed) {
         await iterator.return?.()
@@ -179,6 +191,7 @@ async function sendLineTexts<T>(
     // The iteration was aborted because the client has left.
     if (response.destroyed) return
     logOf(request, response).warn({ err: error }, 'stream failed after its first line')
+    if (breaksOff) return await lines.flush().then(() => breakOff(reply, error))
     trailers = {
       [streamErrorTrailer]: toHeaderText(messageOf(error)),
       ...(error instanceof ClusterError && { [faultHeader]: faultToHeader(error.fault) })

@@ -5,7 +5,9 @@ import { refused } from '../../src/errors.ts'
 export type ReverseProxy = 'nginx' | 'other'
 
 /** Well below the 60 s for which nginx and most load balancers wait by default. */
-export const proxiedHeartbeatMs = 20_000
+const proxiedHeartbeatMs = 20_000
+/** Below the five minutes for which the `fetch` of Node.js waits. */
+const directHeartbeatMs = 240_000
 /** The lines of about 200,000 files. */
 const heldBytesMax = 32 << 20
 const forwardingHeaders: readonly string[] = ['forwarded', 'via', 'x-forwarded-for', 'x-real-ip']
@@ -21,6 +23,12 @@ const clientHeader = /^(user-agent|content-type|accept.*)$/
 export function reverseProxyOf(headers: readonly string[]): ReverseProxy | undefined {
   if (isWrittenByNginx(headers)) return 'nginx'
   return namesIn(headers).some(name => forwardingHeaders.includes(name)) ? 'other' : undefined
+}
+
+/** The interval of the spaces that keep the connection of a call open while copies are made. */
+export function heartbeatMsOf(proxy: ReverseProxy | undefined, pinTimeoutMs: number): number {
+  // After twice the timeout, a copy that gets no block has failed.
+  return Math.min(proxy === undefined ? directHeartbeatMs : proxiedHeartbeatMs, 2 * pinTimeoutMs)
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Reduces the status of a pin on its peers to one of the four states of the specification, with the reason. */
 
+import { safeCopies } from '../../src/api/copy-levels.ts'
 import { requestedFactors } from '../../src/pin-requests.ts'
 import type { PeerStatus, Pin, PinStatus } from '../../src/types.ts'
 import type { State } from './client-input.ts'
@@ -14,7 +15,7 @@ interface StateWithDetails {
 const newPinMs = 60_000
 
 /**
- * A pin is `pinned` if it has its minimum of copies, and with -1 one on each available peer. For older pins, peers that do not answer
+ * A pin is `pinned` if it has its minimum of copies, and with -1 two, and one on each available peer. For older pins, peers that do not answer
  * are left out of the count, so that a restart of a peer does not make all its pins `queued`.
  */
 export function stateOf(pin: Pin, { peers }: Pick<PinStatus, 'peers'>): StateWithDetails {
@@ -25,7 +26,8 @@ export function stateOf(pin: Pin, { peers }: Pick<PinStatus, 'peers'>): StateWit
   const withStatus = (wanted: PeerStatus['status']) => working.filter(([, { status }]) => status === wanted)
   const available = answering.filter(([, { isUnavailable }]) => !isUnavailable)
   const counted = Date.now() - pin.timestamp < newPinMs ? holders : answering
-  const minimum = Math.min(requestedFactors(pin).replicationMin, copiesAt(counted))
+  const { replicationMin } = requestedFactors(pin)
+  const minimum = Math.min(replicationMin === -1 ? safeCopies : replicationMin, copiesAt(counted))
   const wanted = Math.max(1, minimum, pin.replicationMin === -1 ? copiesAt(available) : 0)
   if (copiesAt(withStatus('pinned')) >= wanted) return { state: 'pinned', details: '' }
   const failed = withStatus('pin_error')

@@ -1,6 +1,7 @@
 /** Options of `POST /add`: the command for Kubo, and the options of the pin. Names and defaults are those of ipfs-cluster. */
 
 import { z } from 'zod'
+import { type ReturnLevel, returnLevels } from '../../src/api/copy-levels.ts'
 import type { PinCall } from '../../src/api/core.ts'
 import { addedFileJson } from '../../src/api/json/add.ts'
 import type { Query } from '../../src/api/json/options.ts'
@@ -25,6 +26,10 @@ export interface AddOptions {
   readonly isWrapped: boolean
   /** Sends a line for each file when it is stored, instead of one array at the end. */
   readonly isStream: boolean
+  /** `undefined` leaves the level to `ClusterApi.follow`. */
+  readonly wait: ReturnLevel | undefined
+  /** The client wants lines with the progress of the copies. */
+  readonly showsCopies: boolean
 }
 
 /** Kubo refuses longer pin names. The cluster accepts them. */
@@ -49,6 +54,12 @@ const addOptions = lazy(() =>
     'no-pin': goBoolean().meta({ description: '`true`: store the content without a pin' }),
     progress: goBoolean().meta({ description: '`true`: also lines with the number of received bytes of each file' }),
     'stream-channels': goBoolean().meta({ description: '`false`: one list at the end', absent: 'a stream' }),
+    wait: enumeration('wait', returnLevels).meta({
+      description: 'when the roots are answered: `committed` waits for no copy, and `min`, `available` and `all` are as at the IPFS proxy',
+      absent: '`min`, or `available` if `flotilla.pin_wait` says so',
+      isOurs: true
+    }),
+    'copy-progress': goBoolean().meta({ description: '`true`: also lines with the progress of the copies, twice a second', isOurs: true }),
     shard: goBoolean().meta({ description: '`true` is refused: content is not split over peers' }),
     staging: text().meta({
       description:
@@ -109,7 +120,10 @@ export function readAddOptions(query: Query): AddOptions {
     pin: isPinned ? { ...pin, ...stagingOf(given) } : null,
     ...baseOf(given),
     isWrapped,
-    isStream: given['stream-channels'] ?? true
+    isStream: given['stream-channels'] ?? true,
+    // A deploy waits when it sets the name.
+    wait: given.staging === undefined ? given.wait : 'committed',
+    showsCopies: given['copy-progress'] ?? false
   }
   const unixfs = unixfsOptions(given)
   if (given.format === 'car') {

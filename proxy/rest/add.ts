@@ -2,16 +2,14 @@
 
 import type { IncomingMessage } from 'node:http'
 import { Readable } from 'node:stream'
-import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { FastifyInstance } from 'fastify'
 import { tokenIn } from '../../src/api/customers.ts'
-import type { Json } from '../../src/api/json/fields.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import { decodeDelta, deltaType } from '../../src/sites/delta.ts'
 import type { RequestCallers } from '../http/callers.ts'
 import { addPath, withRawBodies } from '../http/paths.ts'
-import { asksForList, sendJson, sendLines } from '../http/reply.ts'
-import { afterBody, bodyOf } from '../http/reverse-proxy.ts'
 import { Upstream } from '../kubo/http/upstream.ts'
+import { sendAdded } from './add-answer.ts'
 import { type AddOptions, readAddOptions } from './add-options.ts'
 import { BaseVersion } from './base-version.ts'
 import { requireRight } from './routes.ts'
@@ -29,9 +27,6 @@ export interface KuboSettings {
 }
 
 type Upload = (call: UploadCall) => AsyncIterable<Added>
-
-/** Of a line, besides its name. */
-const lineBytes = 128
 
 export function addUploads(
   app: FastifyInstance,
@@ -64,7 +59,7 @@ export function addUploads(
         const token = callers.hasToken(body) ? tokenIn(body.headers.authorization) : undefined
         const upload: Upload = call => relay.run(call, { query, token })
         const call = { options, body, type, signal, limit, caller }
-        const answered = answer(reply, version ? uploadDelta(upload, call, version) : upload(call), options)
+        const answered = sendAdded(reply, version ? uploadDelta(upload, call, version) : upload(call), { ...options, ...settings })
         running.add(answered)
         await answered.finally(() => running.delete(answered))
       }
@@ -96,28 +91,4 @@ async function* uploadDelta(upload: Upload, call: UploadCall, base: BaseVersion)
   } finally {
     body.destroy()
   }
-}
-
-async function answer(reply: FastifyReply, lines: AsyncIterable<Added>, { isStream }: AddOptions): Promise<void> {
-  reply.raw.setHeader('Cache-Control', 'no-cache')
-  // A list is sent at the end, so every failure can still get its own status.
-  if (isStream && !asksForList(reply)) {
-    reply.raw.setHeader('X-Chunked-Output', '1')
-    return sendLines(reply, linesFor(reply.request.raw, lines), addedToJson)
-  }
-  const all: Json[] = []
-  for await (const line of lines) all.push(addedToJson(line))
-  sendJson(reply, 200, all)
-}
-
-function linesFor(request: IncomingMessage, lines: AsyncIterable<Added>): AsyncIterable<Added> {
-  return afterBody(lines, {
-    ...bodyOf(request),
-    isProgress: ({ cid }) => cid === null,
-    bytesOf: ({ name }) => name.length + lineBytes
-  })
-}
-
-function addedToJson({ name, cid, bytes, size, allocations }: Added): Json {
-  return { name, cid, ...(bytes && { bytes }), ...(size && { size }), ...(allocations && { allocations }) }
 }

@@ -44,7 +44,8 @@ type Offer = z.infer<typeof offerShape>
 
 type Answer =
   | { readonly kind: 'accepted' | 'done' }
-  | { readonly kind: 'line'; readonly line: Added }
+  /** The progress of the copies has a kind of its own, which a sender of 0.8.0 ignores. */
+  | { readonly kind: 'line' | 'copies'; readonly line: Added }
   | { readonly kind: 'failed'; readonly fault: string; readonly message: string }
 
 interface Accepted extends Disposable {
@@ -82,7 +83,7 @@ export class UploadRelay implements AsyncDisposable {
     body.pipe(accepted.stream)
     for await (const answer of accepted.answers) {
       if (answer.kind === 'line' && answer.line.cid !== null) this.#parts.uploads.onUploaded(answer.line.cid)
-      if (answer.kind === 'line') yield answer.line
+      if (answer.kind === 'line' || answer.kind === 'copies') yield answer.line
       if (answer.kind === 'failed') throw new ClusterError(faultFromHeader(answer.fault) ?? memberFailed.fault, answer.message)
       // The client's next call may be about its pins. They are agreed, whether or not this succeeds.
       if (answer.kind === 'done')
@@ -137,7 +138,7 @@ export class UploadRelay implements AsyncDisposable {
       const body = stream.pipe(new PassThrough())
       await send(stream, { kind: 'accepted' })
       for await (const line of upload({ ...this.#parts, api: call.caller.api }, { ...call, body }))
-        await send(stream, { kind: 'line', line })
+        await send(stream, { kind: line.copies ? 'copies' : 'line', line })
       await send(stream, { kind: 'done' })
     } catch (error) {
       if (!(error instanceof ClusterError) && !ended.signal.aborted) log.error({ err: error }, 'an upload of another member failed')

@@ -1,5 +1,5 @@
 /**
- * One upload through the REST API. This peer's Kubo builds the content, and the roots become pins of the cluster; if one fails, all are
+ * One upload through the REST API. This peer's Kubo builds the content, the roots become pins of the cluster, and the call waits for their copies; if one fails, all are
  * rolled back. Until then Kubo pins each root itself, so that no garbage collection removes the content.
  */
 import type { Readable } from 'node:stream'
@@ -9,13 +9,14 @@ import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import { stagingKey } from '../../src/api/names.ts'
 import type { UploadApi } from '../../src/api/upload-pipeline.ts'
 import { type ClusterError, invalid, isFault, messageOf } from '../../src/errors.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import { sideBySide } from '../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../src/runtime/turn.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import { storedButNotPinned } from '../../src/text/stored-upload.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import type { Cid, PeerId, PinProgress } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
 import { FormRoots } from '../http/form-roots.ts'
 import { UploadMeter } from '../http/upload-meter.ts'
@@ -30,8 +31,9 @@ import { UploadLease } from '../kubo/leases/upload-lease.ts'
 import { UploadTap } from '../kubo/pipeline/upload-tap.ts'
 import type { AddOptions } from './add-options.ts'
 import { detectHungKubo } from './hung-kubo.ts'
+import { awaitCopies } from './upload-copies.ts'
 
-/** A line of the response: a file, a folder, or the progress of a file. */
+/** A line of the response: a file, a folder, or the progress of a file or of the copies of a root. */
 export interface Added {
   readonly name: string
   /** `null` while the file is still arriving. */
@@ -42,6 +44,8 @@ export interface Added {
   readonly size?: number | undefined
   /** For a root, the peers that will hold it. Absent if all peers will. */
   readonly allocations?: readonly PeerId[] | undefined
+  /** Only while the call waits for the copies of this root. */
+  readonly copies?: PinProgress | undefined
 }
 
 export interface UploadParts {
@@ -85,8 +89,8 @@ const uploadedPathsMax = 100_000
 const uploadedPathLengthMax = 300
 
 /**
- * Lines of files come when Kubo has stored them. Lines of roots come last, when the cluster has their pins.
- * @throws ClusterError `invalid` if Kubo cannot read the form, `kubo_error`, `kubo_unreachable`, and as `ClusterApi.pin`
+ * Lines of files come when Kubo has stored them. Lines of roots come last, when their pins have enough copies.
+ * @throws ClusterError `invalid` if Kubo cannot read the form, `kubo_error`, `kubo_unreachable`, and as `ClusterApi.pin` and `follow`
  */
 export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenerator<Added, void, undefined> {
   const { options, signal } = call
@@ -94,7 +98,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   const pins: AgreedPin[] = []
   const uploaded = { isUploaded: true, uploadBegan: Date.now() }
   const uploadedPaths = new Map<Cid, string>()
-  let isDone = false
+  let keepsPins = false
   const storage = new KuboStorage(parts, call)
   try {
     for (let step = await storage.next(); step !== null; step = await storage.next()) {
@@ -111,14 +115,27 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
       const staging = options.pin?.staging
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
       const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, turn, signal: parts.closing })
-      const takeBack = async (pin: AgreedPin) =>
-        void (await (staging ? removePin(parts, pin, staging) : undo(parts.api, pin, parts.closing)))
-      turn.onDrop(() => pinning.then(takeBack, () => {}))
+      turn.onDrop(() =>
+        pinning.then(
+          pin => takeBack(parts, pin, staging),
+          () => {}
+        )
+      )
       return pinning.catch(error => Promise.reject(roots.length === 1 && !staging ? storedButNotPinned(error, cid) : error))
     }
     if (options.pin !== null) for await (const pin of sideBySide({ items: () => roots, run, signal })) pins.push(pin)
     signal.throwIfAborted()
-    isDone = true
+    keepsPins = true
+    if (options.pin !== null && options.wait !== 'committed') {
+      using wanted = new AbortScope([signal, parts.closing])
+      try {
+        yield* awaitCopies(parts.api, roots, { level: options.wait, signal: wanted.signal })
+      } catch (error) {
+        // If the client only stops waiting, as after a timeout, the copies go on. Otherwise a large upload could never succeed.
+        keepsPins = wanted.signal.aborted
+        throw keepsPins || roots[0] === undefined || roots.length > 1 ? error : storedButNotPinned(error, roots[0].cid)
+      }
+    }
     const size = options.command === 'add' ? {} : await sizeOf(parts.kubo, roots)
     for (const [at, root] of roots.entries()) {
       const { allocations = [] } = pins[at] ?? {}
@@ -127,9 +144,9 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   } catch (error) {
     throw storage.classify(error)
   } finally {
-    if (!isDone) for (const root of await storage.abandon()) roots.push(root)
+    if (!keepsPins) for (const root of await storage.abandon()) roots.push(root)
     storage[Symbol.dispose]()
-    if (!isDone && options.pin !== null) await rollBack(parts, roots, pins, { ...options.pin, ...uploaded })
+    if (!keepsPins && options.pin !== null) await rollBack(parts, roots, pins, { ...options.pin, ...uploaded })
   }
 }
 
@@ -415,7 +432,7 @@ async function rollBack(
   { staging, name, uploadBegan }: Pick<PinCall, 'staging' | 'name' | 'uploadBegan'>
 ): Promise<void> {
   const { api, log } = parts
-  await inParallel(pins, pin => removePin(parts, pin, staging), { concurrency: rollbacksMax })
+  await inParallel(pins, pin => takeBack(parts, pin, staging), { concurrency: rollbacksMax })
   for (const { cid } of roots.slice(pins.length)) {
     // No pin has this version, so the cluster changes nothing. The peer then removes Kubo's pin of an upload that is not kept.
     // It needs the name to recognise a pin of its own that the upload has renamed.
@@ -425,11 +442,10 @@ async function rollBack(
   }
 }
 
-/** Never rejects. A pin that existed before stays. */
-async function removePin({ api, log }: UploadParts, pin: AgreedPin, staging: PinCall['staging']): Promise<void> {
-  const { cid, version, timestamp, replaced } = pin
-  if (replaced !== null && !staging) return
+/** Never rejects. A pin that existed before becomes what it was. */
+async function takeBack({ api, log, closing }: UploadParts, pin: AgreedPin, staging: PinCall['staging']): Promise<void> {
+  if (!staging) return void (await undo(api, pin, closing))
   await api
-    .unpin(cid, staging ? { request: stagingKey(staging.id) } : { version, seenCreated: timestamp, isRollback: true })
-    .catch(error => log.warn({ cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))
+    .unpin(pin.cid, { request: stagingKey(staging.id) })
+    .catch(error => log.warn({ cid: pin.cid, reason: messageOf(error) }, 'a pin of a failed upload stays'))
 }

@@ -469,7 +469,7 @@ function pathOf(target: Cid | IpfsPath): string {
 
 /** ipfs-cluster sends trailers only if an upload has failed, and then no root. */
 function isRoot({ isWrapped }: AddOptions): (file: AddedFile) => boolean {
-  return ({ name }) => (isWrapped ? name === '' : !name.includes('/'))
+  return ({ name, cid }) => cid !== null && (isWrapped ? name === '' : !name.includes('/'))
 }
 
 function relativePathOf(file: File): string {

@@ -281,6 +281,7 @@ export class PlacementWorld implements Disposable {
         self: id,
         name: id,
         members,
+        voters: () => [],
         isConnected,
         monitor,
         storedTags: { of: () => undefined },

@@ -9,13 +9,19 @@ import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../../output.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
-import { waitForCopies, waitOption, warnIfNotAllocated } from '../pin/wait.ts'
+import { CopiesDisplay, waitForCopies, waitOption, warnIfNotAllocated } from '../pin/wait.ts'
 import { UploadForm } from './upload-form.ts'
 
 /** Interval of the progress display. */
 const progressMs = 200
 /** Waits for copies at a time. Each takes a connection. */
 const waitsMax = 32
+
+const uploadWaitOption = {
+  choices: [...waitOption.choices, 'committed'] as const,
+  coerce: (given: string | false) => (given === false || given === 'committed' ? 'committed' : waitOption.coerce(given)),
+  describe: 'Print the number of copies, and with available or all wait for those too. --no-wait returns before a second copy exists'
+}
 
 export const addCommand = command({
   builder: parser =>
@@ -43,20 +49,24 @@ export const addCommand = command({
         })
     )
       .option('cid-version', { choices: [0, 1] as const, describe: 'Version of the CIDs: 0 (Qm…, the default) or 1 (bafy…)' })
-      .option('wait', waitOption)
+      .option('wait', uploadWaitOption)
       .option('quieter', { type: 'boolean', alias: 'Q', default: false, describe: 'Print only the CID of the last pin' })
       .example('$0 add -r --name site public', 'a folder as one pin')
       .example('$0 add -w a.txt b.txt', 'two files in a folder')
-      .epilogue('If an upload fails, nothing of it is pinned. Symbolic links in folders are uploaded as links.'),
+      .epilogue(
+        'It succeeds once the content survives the loss of any one machine. If it fails, nothing of it is pinned; if you stop it while it waits for copies, the pins stay. Symbolic links in folders are uploaded as links.'
+      ),
   async handler(options) {
     const wanted = pinOptionsOf(options)
     const form = await UploadForm.of(options.paths, options)
     await using client = connect(options)
     const asked = { ...wanted, ...(await allocationsOf(client, options)) }
-    const { wrapWithDirectory, cidVersion, wait } = options
+    const { wrapWithDirectory, cidVersion } = options
+    const wait = options.wait === 'committed' ? undefined : options.wait
     const isQuiet = options.json || options.quieter
     const pinned: Pick<Pin, 'cid' | 'allocations'>[] = []
     using line = new ProgressLine()
+    using copies = new CopiesDisplay()
     const showProgress = () => {
       const { sentBytes, totalBytes, isMeasured } = form
       if (!isMeasured) line.show(`${sizeOrDash(sentBytes)} sent`)
@@ -66,9 +76,20 @@ export const addCommand = command({
         )
     }
     const timer = setInterval(showProgress, progressMs)
+    const upload = { ...asked, isWrapped: wrapWithDirectory, cidVersion, showsCopies: process.stderr.isTTY }
     try {
-      for await (const file of client.add(form.bytes(), { type: form.type, ...asked, isWrapped: wrapWithDirectory, cidVersion })) {
+      for await (const file of client.add(form.bytes(), {
+        type: form.type,
+        ...upload,
+        ...(options.wait === 'committed' && { wait: options.wait })
+      })) {
+        if (file.copies !== undefined) {
+          clearInterval(timer)
+          line.clear()
+          copies.show(file.copies)
+        }
         if (file.cid === null) continue
+        copies.clear()
         if (wrapWithDirectory ? file.name === '' : !file.name.includes('/')) pinned.push({ cid: file.cid, allocations: file.allocations })
         line.clear()
         if (options.json) printJson(addedFileJson.write(file))

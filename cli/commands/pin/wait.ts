@@ -87,7 +87,11 @@ export class CopiesDisplay implements Disposable {
     for (const line of fetchingCopies(copies)) noteLine(line)
   }
 
-  [Symbol.dispose](): void {
+  clear(): void {
     this.#lines[Symbol.dispose]()
+  }
+
+  [Symbol.dispose](): void {
+    this.clear()
   }
 }

@@ -18,6 +18,7 @@ export interface RecentPin {
   /** Identifies its row. */
   readonly key: number
   readonly name: string
+  /** An upload gets it once it has enough copies. */
   cid: Cid | undefined
   size: number | undefined
   /** The fraction of the upload that has been sent. 1 for content that is on IPFS already. */
@@ -93,8 +94,7 @@ async function upload(recent: RecentPin, files: readonly FileToAdd[], options: P
   const { signal } = recent.stop
   if (signal.aborted) return
   const onProgress = ({ sentBytes, totalBytes }: { readonly sentBytes: number; readonly totalBytes: number }) => {
-    // Only the response completes the upload.
-    recent.sent = Math.min(0.999, sentBytes / totalBytes)
+    recent.sent = sentBytes / totalBytes
     live.onChange()
   }
   try {
@@ -103,7 +103,6 @@ async function upload(recent: RecentPin, files: readonly FileToAdd[], options: P
     recent.cid = root?.cid ?? undefined
     recent.size = root?.size ?? undefined
     if (root?.cid && root.size !== null) knownSizes.set(root.cid, root.size)
-    recent.sent = 1
     live.refresh()
   } catch (error) {
     if (signal.aborted) return

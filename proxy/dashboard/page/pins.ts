@@ -488,7 +488,9 @@ function recentPinRow(recent: RecentPin): HTMLElement {
   const { label, kind } = summarizePin(copies)
   const link = cid && gatewayLink(cid)
   const title = name === '' ? (cid ? shortId(cid) : 'No name') : h('bdi', sanitize(name))
-  const state = failure !== '' ? 'Not added' : sent < 1 ? `Uploading ${Math.floor(sent * 100)} %` : label
+  const isUploading = cid === undefined
+  const uploadState = sent < 1 ? `Uploading ${Math.floor(sent * 100)} %` : 'Making copies'
+  const state = failure !== '' ? 'Not added' : isUploading ? uploadState : label
   return h(
     'div.row',
     { 'data-key': key },
@@ -500,7 +502,7 @@ function recentPinRow(recent: RecentPin): HTMLElement {
       hidden.length > 0 &&
         h('span.muted.reason', { title: sanitize(hidden.join(', '), 600) }, `${plural(hidden.length, 'hidden file')} skipped`),
       failure !== '' && h('span.alarm.reason', { title: sanitize(failure, 600) }, sanitize(failure)),
-      (failure !== '' || kind === 'complete' || sent < 1) &&
+      (failure !== '' || kind === 'complete' || isUploading) &&
         button(sent < 1 && failure === '' ? 'Stop' : 'Close', () => dismiss(recent), 'quiet')
     ),
     h('span.num', size === undefined ? '' : formatBytes(size)),

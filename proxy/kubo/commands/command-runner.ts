@@ -1,6 +1,7 @@
 /** Serves the requests of one class of clients: runs a command of the table, or translates a request that passes to Kubo. */
 
 import type { Caller, ClusterApi, UploadLimit } from '../../../src/api/cluster-api.ts'
+import { type ReturnLevel, returnLevels } from '../../../src/api/copy-levels.ts'
 import type { ReadAdmission } from '../../../src/api/read-permits.ts'
 import type { PlannedPin, UploadApi } from '../../../src/api/upload-pipeline.ts'
 import { type ClusterError, isFault } from '../../../src/errors.ts'
@@ -29,7 +30,7 @@ import { allArguments, formOf } from './arguments.ts'
 import { type Call, deadlineExceeded, invalidEncoding, parseKuboFlag } from './call.ts'
 import { clusterOptionsIn } from './cluster-options.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
-import { type CallContext, KuboForClient, KuboForPrefixToken, type ProxyWaitLevel, waitLevels } from './context.ts'
+import { type CallContext, KuboForClient, KuboForPrefixToken } from './context.ts'
 import { forwardUpload } from './forward-upload.ts'
 import { type HeartbeatSettings, PinHeartbeats } from './heartbeats.ts'
 import { KuboHeaders } from './kubo-headers.ts'
@@ -58,7 +59,7 @@ interface Client extends Pick<UploadContext, 'checkEntry'> {
 }
 
 interface CommandRunnerSettings {
-  readonly waitFor: () => ProxyWaitLevel
+  readonly waitFor: () => ReturnLevel
   readonly keepsTrying: boolean
   readonly pinTimeoutMs: number
   readonly optionBytesMax: number
@@ -105,8 +106,8 @@ export class CommandRunner {
     if (!access) return
     const { refusal, cors, isKuboUp } = access
     if (refusal) return response.send(refusal.status, refusal.headers, refusal.body)
-    const waitFor = this.#waitLevelOf(call, head)
-    if (waitFor === undefined) return sendText(response, 400, `flotilla-wait must be one of ${waitLevels.join(', ')}\n`, cors)
+    const waitFor = this.#waitLevelOf({ command, call }, head)
+    if (waitFor === undefined) return sendText(response, 400, `flotilla-wait must be one of ${returnLevels.join(', ')}\n`, cors)
     const authorization = this.#authorizationFor(head)
     const ForCaller = caller === undefined || caller.prefix === '' ? KuboForClient : KuboForPrefixToken
     const { api, uploads, upstream, names, tasks, log } = this.#parts
@@ -292,9 +293,12 @@ export class CommandRunner {
     )
   }
 
-  #waitLevelOf(call: Call, head: RequestHead): ProxyWaitLevel | undefined {
+  #waitLevelOf({ command, call }: Pick<CommandCall, 'command' | 'call'>, head: RequestHead): ReturnLevel | undefined {
     const wanted = call.text('flotilla-wait') ?? headerOf(head.headers, 'x-flotilla-wait')
-    return wanted === undefined ? this.#settings.waitFor() : waitLevels.find(level => level === wanted)
+    if (wanted !== undefined) return returnLevels.find(level => level === wanted)
+    const configured = this.#settings.waitFor()
+    // A client may delete its original after an upload, so only the call itself can do without the copies.
+    return configured === 'committed' && command.arguments === 'files' ? 'min' : configured
   }
 }
 

@@ -1,6 +1,6 @@
 /** What the function of a command gets, and the steps that several commands share. */
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
-import { type CopyLevel, copyLevels, followOptionsOf } from '../../../src/api/copy-levels.ts'
+import { followOptionsOf, type ReturnLevel } from '../../../src/api/copy-levels.ts'
 import type { LeaseApi } from '../../../src/api/leases.ts'
 import { type ClusterError, ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
@@ -13,9 +13,7 @@ import type { CommandAnswer } from './command-answer.ts'
 import type { PinHeartbeats } from './heartbeats.ts'
 import type { OwnNameMatcher } from './own-names.ts'
 
-/** When a pinning call returns: once the pin is agreed, or once it has the copies of a {@link CopyLevel}. */
-export type ProxyWaitLevel = 'committed' | CopyLevel
-export const waitLevels = ['committed', ...copyLevels] as const satisfies readonly ProxyWaitLevel[]
+export type ProxyWaitLevel = ReturnLevel
 
 /** The context of every command. */
 export interface CallContext {
@@ -30,7 +28,7 @@ export interface CallContext {
   readonly leases: Pick<LeaseApi, 'beforeManualUnpin' | 'afterManualUnpin'>
   /** Runs `dag/resolve` on another member. @throws `outage` if none can */
   readonly resolveElsewhere?: ((query: URLSearchParams, outage: ClusterError) => Promise<unknown>) | undefined
-  readonly waitFor: ProxyWaitLevel
+  readonly waitFor: ReturnLevel
   /** Whether a new pin stays if its client leaves before enough peers have it. */
   readonly keepsTrying: boolean
   /** Aborts when the client leaves or its `timeout` is over. */

@@ -7,7 +7,7 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import { AbortScope, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { Wakeup } from '../../../src/runtime/worker.ts'
 import type { Cid, PinProgress } from '../../../src/types.ts'
-import { proxiedHeartbeatMs, type ReverseProxy } from '../../http/reverse-proxy.ts'
+import { heartbeatMsOf, type ReverseProxy } from '../../http/reverse-proxy.ts'
 import type { Format } from './call.ts'
 import type { CommandAnswer } from './command-answer.ts'
 
@@ -17,8 +17,6 @@ export interface HeartbeatSettings {
   readonly pinTimeoutMs: number
 }
 
-/** Below the five minutes for which the `fetch` of Node.js waits. */
-const directHeartbeatMs = 240_000
 /** After the first interval and this time, a proxy with a default timeout is about to give up. */
 const rootReadMs = 35_000
 
@@ -122,6 +120,5 @@ function prepare(answer: CommandAnswer, { format, proxy, pinTimeoutMs }: Heartbe
   // Otherwise nginx keeps heartbeats and progress in its buffer.
   if (proxy !== undefined) answer.addHeader(['X-Accel-Buffering', 'no'])
   if (format === 'text') return undefined
-  // After twice the timeout, a copy that gets no block has failed.
-  return Math.min(proxy === undefined ? directHeartbeatMs : proxiedHeartbeatMs, 2 * pinTimeoutMs)
+  return heartbeatMsOf(proxy, pinTimeoutMs)
 }

@@ -1,6 +1,7 @@
 /** Has the proxy of another member answer a call that this peer's Kubo cannot, or would have to fetch the content for. */
 import type { Duplex } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
+import type { ReturnLevel } from '../../../src/api/copy-levels.ts'
 import type { LeaseApi } from '../../../src/api/leases.ts'
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { rootCidOf } from '../../../src/api/read-permits.ts'
@@ -14,7 +15,6 @@ import { type Gate, isCors } from '../access/gate.ts'
 import type { Ports } from '../access/origins.ts'
 import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
-import type { ProxyWaitLevel } from '../commands/context.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
 import { IdleConnections } from '../http/idle-connections.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
@@ -70,11 +70,11 @@ const notTaken = new ClusterError({ code: 'kubo_unreachable' }, 'the holder has 
 
 export class MemberRelay implements Disposable {
   readonly #parts: MemberRelayParts
-  readonly #waitFor: () => ProxyWaitLevel
+  readonly #waitFor: () => ReturnLevel
   readonly #failures: RateLimitedLine
   readonly #connections = new IdleConnections<PeerId, MemberConnection>({ idleMs: 10_000 })
 
-  constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: () => ProxyWaitLevel }) {
+  constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: () => ReturnLevel }) {
     this.#parts = parts
     this.#waitFor = waitFor
     this.#failures = new RateLimitedLine(parts.log)
@@ -212,14 +212,15 @@ function targetForMember({ target }: RequestHead): { readonly path: string; read
 /** Only what the member needs. This peer has checked the origin, and a secret other than a token is for this peer alone. */
 function headersFor(
   { headers, framing, expectsContinue }: RequestHead,
-  { hasToken, waitFor }: { readonly hasToken: boolean; readonly waitFor: ProxyWaitLevel }
+  { hasToken, waitFor }: { readonly hasToken: boolean; readonly waitFor: ReturnLevel }
 ): readonly Header[] {
   const values = {
     Authorization: hasToken ? headerOf(headers, 'authorization') : undefined,
     'Content-Type': headerOf(headers, 'content-type'),
     Expect: expectsContinue ? '100-continue' : undefined,
     Via: reverseProxyOf(headers) && '1.1 proxy',
-    'X-Flotilla-Wait': headerOf(headers, 'x-flotilla-wait') ?? waitFor,
+    // Only uploads wait at the other member, and the configured `committed` does not apply to them.
+    'X-Flotilla-Wait': headerOf(headers, 'x-flotilla-wait') ?? (waitFor === 'committed' ? 'min' : waitFor),
     ...(framing.kind === 'chunked' ? { 'Transfer-Encoding': 'chunked' } : { 'Content-Length': String(framing.bytes) })
   }
   return Object.entries(values).flatMap(([name, value]): Header[] => (value === undefined ? [] : [[name, value]]))

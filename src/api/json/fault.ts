@@ -37,7 +37,8 @@ export function trailerLine(trailers: Trailers): string {
 
 /** @returns `undefined` if the line is an item of the stream */
 export function trailersOfLine(line: string): Trailers | undefined {
-  if (!line.startsWith(trailerLineStart)) return undefined
+  // Heartbeats may come before it.
+  if (!line.trimStart().startsWith(trailerLineStart)) return undefined
   // `trailerLine` wrote it. If it was truncated, the stream counts as having no trailers.
   try {
     return (JSON.parse(line) as { trailers: Trailers }).trailers
