@@ -87,7 +87,10 @@ export function waitStateOf(pin: Pin, holders: readonly KnownPeer[], copies: Rea
 }
 
 /** The copies without which a wait fails. */
-function minimumOf({ allocations, replicationMin, replicationMax }: Pin, holders: readonly KnownPeer[]): number {
+export function minimumOf(
+  { allocations, replicationMin, replicationMax }: Pick<Pin, 'allocations' | 'replicationMin' | 'replicationMax'>,
+  holders: readonly KnownPeer[]
+): number {
   if (replicationMin < 1) {
     // A cluster of one goes on taking uploads while its second member joins.
     const voters = holders.filter(({ isLearner }) => !isLearner)
@@ -140,7 +143,8 @@ export function holdersAreSick({ cid }: Pin, { progress: { wanted }, faults }: W
   )
 }
 
-function countKubos(peers: readonly KnownPeer[]): number {
+/** Members that share a Kubo count as one. */
+export function countKubos(peers: readonly KnownPeer[]): number {
   return new Set(peers.map(({ id, ipfsId }) => ipfsId ?? id)).size
 }
 

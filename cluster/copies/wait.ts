@@ -64,7 +64,7 @@ const quietPollMs = 2_000
 /** The wait fails if the pin has had too few holders for this long. If other members can take it, they get it within seconds. */
 const underReplicatedMs = 10_000
 /** The wait fails if sick holders have kept it from its minimum for this long. A broken connection is restored sooner. */
-const stuckMs = 3_000
+export const stuckMs = 3_000
 /** How long the other members are awaited once a majority has a pin that is on every peer. Healthy ones have their copies by then. */
 const stragglerMs = 5_000
 const ended = new Error('the wait has ended')

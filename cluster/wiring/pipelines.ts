@@ -1,15 +1,20 @@
 /** Builds the three roles that a peer has in pipelines. With the setting off it has none, and the others treat it like an older peer. */
+import type { PinCall } from '../../src/api/core.ts'
 import type { PlannedPin, UploadApi } from '../../src/api/upload-pipeline.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
+import { requireHolders } from '../copies/upload-holders.ts'
 import type { Pins } from '../pins/pins.ts'
+import { capped } from '../pins/request-edits.ts'
 import { PipelineHolder } from '../pipeline/holder.ts'
 import { LinkProbe } from '../pipeline/link-probe.ts'
 import { PipelineReceiver } from '../pipeline/receiver.ts'
 import { SmallUploads } from '../pipeline/small-uploads.ts'
 import { PipelineSource } from '../pipeline/source.ts'
+import { factorsOf } from '../placement/replication.ts'
 import type { AdmissionParts } from './admission.ts'
 import type { ContentParts } from './content.ts'
+import { liveFactors } from './live-settings.ts'
 import type { LowerLayers } from './lower-layers.ts'
 import type { PeersParts } from './peers.ts'
 
@@ -48,12 +53,18 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
     if (settings.hasPipelines) for (const role of [source, receiver, holder, probe]) role.start()
   }
 
-  async function receiversOf({ caller, staging, ...given }: PlannedPin): Promise<readonly PeerId[]> {
+  /** The call with which an upload will be pinned. `undefined` if its token has been removed meanwhile. */
+  async function pinCallOf({ caller, staging, ...given }: PlannedPin): Promise<PinCall | undefined> {
     const token = caller?.prefix ? pinset.tokens.byName.get(caller.author.name) : undefined
-    if (caller?.prefix && token === undefined) return []
+    if (caller?.prefix && token === undefined) return undefined
     const call = { ...given, ...(token && { scope: { ...token, copiesMax: token.copiesMax ?? null } }) }
+    return { ...call, ...(staging && (await features.parts.hooks.placeStaged(staging, call))) }
+  }
+
+  async function receiversOf(upload: PlannedPin): Promise<readonly PeerId[]> {
     try {
-      return pins.expectedReceivers({ ...call, ...(staging && (await features.parts.hooks.placeStaged(staging, call))) })
+      const call = await pinCallOf(upload)
+      return call === undefined ? [] : pins.expectedReceivers(call)
     } catch (error) {
       // The pin at the end of the upload reports it.
       if (!(error instanceof ClusterError)) throw error
@@ -63,6 +74,14 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
   /** Such a holder fetches its copy afterwards. Its collection would wait for the upload. */
   const isCollecting = (peer: PeerId) => peers.candidates().some(({ id, isCollecting }) => id === peer && isCollecting)
   const uploads: UploadApi = {
+    async requireHolders(upload, { waitsForCopies, signal }) {
+      const call = await pinCallOf(upload)
+      if (call === undefined) return
+      const { min, max } = factorsOf(call, liveFactors(settings))
+      const factors = capped({ replicationMin: min, replicationMax: max }, call.scope)
+      if (factors.replicationMin > 0 || waitsForCopies)
+        await requireHolders({ members: () => peers.roster.peers, clock }, factors, { signal })
+    },
     openPipeline: async upload =>
       settings.hasPipelines ? source.openUpload((await receiversOf(upload)).filter(peer => !isCollecting(peer))) : undefined,
     expectRoot: block => smallUploads.expectRoot(block),

@@ -216,6 +216,8 @@ class KuboStorage implements Disposable {
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
     const { uploads } = this.#parts
     const { options, caller, body, type, signal } = this.#call
+    if (options.pin !== null)
+      await uploads.requireHolders({ ...options.pin, caller }, { waitsForCopies: options.wait !== 'committed', signal })
     const stored = { command: options.command, pins: options.pin !== null, boundary: this.#boundary }
     const lease = await UploadLease.begin(uploads, { ...stored, port: 'rest', prefix: caller.prefix, signal })
     this.#lease = lease

@@ -1,12 +1,19 @@
 /** What the servers need while an upload arrives: to know that Kubo may take it, and to have it copied. Not available over HTTP. */
 import type { Block } from '../blocks/types.ts'
 import type { ClusterError } from '../errors.ts'
+import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid } from '../types.ts'
 import type { Caller } from './cluster-api.ts'
 import type { PinCall } from './core.ts'
 import type { LeaseApi, LeaseOptions } from './leases.ts'
 
 export interface UploadApi extends LeaseApi {
+  /**
+   * Call it before an upload that pins.
+   * @param options.waitsForCopies if not, a pin on every peer needs no other member
+   * @throws ClusterError `not_enough_peers` if too few members can take a copy; `invalid`
+   */
+  requireHolders(upload: PlannedPin, options: { readonly waitsForCopies: boolean } & Abortable): Promise<void>
   /** Chooses the holders of an upload, and never fails. @returns `undefined` if its copies are to be made after it has been pinned */
   openPipeline(upload: PlannedPin): Promise<UploadPipeline | undefined>
   /** Takes a block that may turn out to be a root of an upload, so that Kubo need not be asked for it. Its bytes must match its CID, and stay. */

@@ -63,6 +63,7 @@ export async function openTestServer(
       api,
       uploads: {
         openPipeline: async () => undefined,
+        requireHolders: async () => {},
         admit: async () => undefined,
         refusal: () => undefined,
         isCollecting: () => false,

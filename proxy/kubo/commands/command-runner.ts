@@ -231,8 +231,11 @@ export class CommandRunner {
       if (call.name === 'add') pin = clusterOptionsIn(call.query, this.#settings.optionBytesMax)
       if (!call.flag('only-hash', false)) {
         const boundary = typeof form === 'string' ? undefined : form.boundary
-        const stored = { command: call.name, pins: asksForPins(command, call), changesMfs: addsToMfs(call.query), boundary }
-        lease = held.use(await UploadLease.begin(uploads, { ...stored, port: 'proxy', prefix: caller?.prefix, signal: context.signal }))
+        const pins = asksForPins(command, call)
+        const { waitFor, signal } = context
+        if (pins) await uploads.requireHolders({ ...pin, caller }, { waitsForCopies: waitFor !== 'committed', signal })
+        const stored = { command: call.name, pins, changesMfs: addsToMfs(call.query), boundary }
+        lease = held.use(await UploadLease.begin(uploads, { ...stored, port: 'proxy', prefix: caller?.prefix, signal }))
         if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
       }
     } catch (error) {

@@ -23,6 +23,7 @@ async function open(api: TestCluster, settings: Settings = {}) {
   const server = await openRestServer(
     {
       uploads: {
+        requireHolders: async () => {},
         admit: async () => undefined,
         refusal: () => undefined,
         isCollecting: () => false,
