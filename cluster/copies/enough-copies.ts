@@ -143,8 +143,7 @@ export function holdersAreSick({ cid }: Pin, { progress: { wanted }, faults }: W
   )
 }
 
-/** Members that share a Kubo count as one. */
-export function countKubos(peers: readonly KnownPeer[]): number {
+function countKubos(peers: readonly KnownPeer[]): number {
   return new Set(peers.map(({ id, ipfsId }) => ipfsId ?? id)).size
 }
 

@@ -80,7 +80,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
       const { min, max } = factorsOf(call, liveFactors(settings))
       const factors = capped({ replicationMin: min, replicationMax: max }, call.scope)
       if (factors.replicationMin > 0 || waitsForCopies)
-        await requireHolders({ members: () => peers.roster.peers, clock }, factors, { signal })
+        await requireHolders({ members: () => peers.roster.peers, candidates: peers.candidates, clock }, factors, { signal })
     },
     openPipeline: async upload =>
       settings.hasPipelines ? source.openUpload((await receiversOf(upload)).filter(peer => !isCollecting(peer))) : undefined,

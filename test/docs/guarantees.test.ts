@@ -52,7 +52,7 @@ async function stopMachine(cluster: TestCluster, number: number): Promise<void> 
 
 // The tests mostly wait, so they run side by side.
 suite('three machines', { concurrency: true }, () => {
-  // Evidence for: `ipfs add` waits for copies
+  // Evidence for: An upload survives the loss of any one machine
   test('an upload returns with three copies if the last one takes less than five seconds more', async () => {
     await using machines = await threeMachines()
     const { cluster, add } = machines
@@ -64,7 +64,7 @@ suite('three machines', { concurrency: true }, () => {
     assert.equal(await copiesAtReturn, 3)
   })
 
-  // Evidence for: `ipfs add` waits for copies
+  // Evidence for: An upload survives the loss of any one machine
   test('an upload waits for a second copy however slow, and then only five seconds for the third', async () => {
     await using machines = await threeMachines()
     const { cluster, add } = machines
@@ -82,21 +82,21 @@ suite('three machines', { concurrency: true }, () => {
     await until('the slow Kubo has it too', () => copiesIn(cluster) === 3)
   })
 
-  // Evidence for: `ipfs add` waits for copies
-  test('an upload returns with a single copy while the other two Kubos are down', async () => {
+  // Evidence for: An upload survives the loss of any one machine
+  test('an upload fails while the other two Kubos are down, also if pins by CID are set not to wait', async () => {
     await using machines = await threeMachines()
-    const { cluster, add } = machines
-    await stopKubos(cluster, [1, 2])
-    assert.deepEqual([(await add()).status, copiesIn(cluster)], [200, 1])
-  })
-
-  // Evidence for: `ipfs add` waits for copies
-  test('with a minimum of two, that upload fails', async () => {
-    await using machines = await threeMachines({ cluster: { replication_factor_min: 2, replication_factor_max: -1 } })
+    await machines.cluster.changeConfig({ set: { pin_wait: 'committed' } })
     await stopKubos(machines.cluster, [1, 2])
     const { status, text } = await machines.add()
     assert.equal(status, 500)
-    assert.match(text, /not enough peers|needs 2 copies/)
+    assert.match(text, /not enough peers.*peer-1 gets no answer from its Kubo/)
+  })
+
+  // Evidence for: An upload survives the loss of any one machine
+  test('with a minimum of one, that upload returns with a single copy', async () => {
+    await using machines = await threeMachines({ cluster: { replication_factor_min: 1, replication_factor_max: -1 } })
+    await stopKubos(machines.cluster, [1, 2])
+    assert.deepEqual([(await machines.add()).status, copiesIn(machines.cluster)], [200, 1])
   })
 
   // Evidence for: One machine may fail

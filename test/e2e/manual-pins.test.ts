@@ -149,3 +149,17 @@ test('a pin of the cluster leaves Kubo also if the same content was uploaded aga
     }
   }
 })
+
+// Evidence for: Upload
+test('an upload that is refused for too few members leaves a pin that was just made by hand, at both ports', async () => {
+  const text = 'by hand, then refused'
+  const cid = await file(text, 0)
+  await kubo.call(`pin/add?arg=${cid}&name=mine`)
+  for (const url of [`http://127.0.0.1:${daemon.rest.split('/').at(-1)}/add`, `http://127.0.0.1:${daemon.port}/api/v0/add`]) {
+    const body = new FormData()
+    body.append('file', new Blob([text]))
+    const answer = await fetch(`${url}?replication-min=2&replication-max=2`, { method: 'POST', body })
+    assert.match(await answer.text(), /not enough peers/)
+    assert.deepEqual(await pinsOf(cid), ['recursive mine'], url)
+  }
+})

@@ -11,13 +11,22 @@ import { examplePin } from '../../support/pins.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
-type State = 'pinned' | 'pinning' | keyof typeof reasons
+type State = 'pinned' | 'pinning' | 'joining' | keyof typeof reasons
 
 function outcomeOf(level: WaitLevel, [replicationMin, replicationMax]: readonly [number, number], states: readonly State[]): string {
   const holders = states.map((state, at) => {
-    const unavailable = state === 'pinned' || state === 'pinning' ? undefined : reasons[state]
+    const unavailable = state === 'pinned' || state === 'pinning' ? undefined : reasons[state === 'joining' ? 'stalled' : state]
     const copy = plainCopy(state === 'pinned' ? state : 'pinning', 0)
-    return { id: peerId(at + 1), name: '', ipfsId: null, ipfsAddresses: [], isAlive: true, unavailable, copy }
+    return {
+      id: peerId(at + 1),
+      name: '',
+      ipfsId: null,
+      ipfsAddresses: [],
+      isAlive: true,
+      isLearner: state === 'joining',
+      unavailable,
+      copy
+    }
   })
   const pin = { ...examplePin, replicationMin, replicationMax, allocations: replicationMax === -1 ? [] : holders.map(({ id }) => id) }
   const { progress, isStuck, awaitsCollection } = waitStateOf(pin, holders, new Map(holders.map(({ id, copy }) => [id, copy])), level)
@@ -27,7 +36,7 @@ function outcomeOf(level: WaitLevel, [replicationMin, replicationMax]: readonly 
 // Evidence for: Pin
 test('a wait for all never succeeds while a holder lacks its copy, and fails only once the others have theirs', () => {
   for (const factors of [
-    [-1, -1],
+    [1, -1],
     [1, 2]
   ] as const) {
     for (const reason of Object.keys(reasons) as (keyof typeof reasons)[]) {
@@ -38,6 +47,20 @@ test('a wait for all never succeeds while a holder lacks its copy, and fails onl
     assert.equal(outcomeOf('all', factors, ['pinned', 'pinned']), 'done')
     assert.equal(outcomeOf('min', factors, ['pinned', 'kuboDown']), 'done')
   }
+})
+
+// Evidence for: Upload
+test('one copy is a success only in a cluster of one, or with a minimum of 1 while no other holder can make its copy', () => {
+  for (const level of ['min', 'all'] as const) {
+    assert.equal(outcomeOf(level, [-1, -1], ['pinned']), 'done')
+    assert.equal(outcomeOf(level, [-1, -1], ['pinned', 'kuboDown', 'unreachable']), 'fails')
+    assert.equal(outcomeOf(level, [-1, -1], ['pinned', 'kuboDown', 'cordoned']), 'waits')
+  }
+  assert.equal(outcomeOf('min', [-1, -1], ['pinned', 'pinned', 'kuboDown']), 'done')
+  assert.equal(outcomeOf('min', [-1, -1], ['pinned', 'joining']), 'done')
+  assert.equal(outcomeOf('min', [1, 3], ['pinned', 'pinning', 'pinning']), 'waits')
+  assert.equal(outcomeOf('min', [1, 3], ['pinned', 'pinned', 'pinning']), 'done')
+  assert.equal(outcomeOf('min', [1, 3], ['pinned', 'kuboDown', 'full']), 'done')
 })
 
 test('every peer and at least two waits for the available peers, and is never content with one copy', () => {

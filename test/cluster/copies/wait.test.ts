@@ -18,7 +18,7 @@ const [first, second] = [peerId(1), peerId(2)]
 const copyOf = (peer: PeerId) => ({ peerName: peer, status: 'pinned', error: '', progress: null }) as unknown as Copy
 
 test('a wait ends even if a peer answers at the moment of its end', async () => {
-  const pin: Pin = { ...examplePin, replicationMin: 1, replicationMax: 2, allocations: [first, second] }
+  const pin: Pin = { ...examplePin, replicationMin: 1, replicationMax: 1, allocations: [first, second] }
   let late = 0
   const parts: WaitParts = {
     takedownOf: async () => undefined,

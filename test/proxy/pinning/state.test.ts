@@ -9,7 +9,8 @@ test('a sick holder neither fails a request nor lowers the minimum of a new one'
   const full = { status: 'pin_error', isUnavailable: true, fault: 'b is full' }
   const silent = { status: 'cluster_error', error: 'no answer' }
   for (const [replicationMin, ageMs, second, state, details] of [
-    [-1, 0, full, 'pinned', ''],
+    [-1, 0, full, 'queued', 'b is full'],
+    [-1, 3_600_000, silent, 'pinned', ''],
     [2, 0, full, 'queued', 'b is full'],
     [2, 0, silent, 'queued', 'b: no answer'],
     [2, 3_600_000, silent, 'pinned', ''],

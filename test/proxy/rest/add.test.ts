@@ -25,10 +25,10 @@ function form(content: string | Buffer<ArrayBuffer> = 'x', name = 'x'): FormData
 
 async function open(
   scripts: Readonly<Record<string, Scripted>>,
-  { pinTimeoutMs = 120_000, ...settings }: Parameters<typeof openTestServer>[1] & { readonly pinTimeoutMs?: number } = {}
+  { pinTimeoutMs = 120_000, peers = 1, ...settings }: Parameters<typeof openTestServer>[1] & { pinTimeoutMs?: number; peers?: 1 | 2 } = {}
 ) {
   await using opened = new AsyncDisposableStack()
-  const cluster = await testCluster()
+  const cluster = await testCluster({ peers })
   const kubo = opened.use(await ScriptedKubo.start(scripts))
   const server = opened.use(await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs }, ...settings }))
   const owned = opened.move()
@@ -230,7 +230,7 @@ test('when the cluster refuses one of several roots, the others are taken back, 
   assert.deepEqual([...(await world.cluster.pinset()).keys()], [a])
 })
 
-test('a failure behind the first line is in the trailer, and nothing is pinned', async () => {
+test('a failure behind the first line breaks the response, unless the client reads trailers, and nothing is pinned', async () => {
   await using world = await open({
     add: async (request, response) => {
       for await (const _ of request);
@@ -240,10 +240,63 @@ test('a failure behind the first line is in the trailer, and nothing is pinned',
       response.end()
     }
   })
-  const { text, trailer } = await rawAdd(world.server.url, 'file')
-  assert.match(text, new RegExp(`"cid":"${a}"`))
-  assert.match(trailer, /x-stream-error: no space left on device/i)
+  for (const header of ['TE: trailers', 'User-Agent: Go-http-client/1.1']) {
+    const { text, trailer } = await rawAdd(world.server.url, 'file', `${header}\r\n`)
+    assert.match(text, new RegExp(`"cid":"${a}"`))
+    assert.match(trailer, /x-stream-error: no space left on device/i)
+  }
+  assert.deepEqual(lines(await untilBroken(await world.add())).at(-1), { code: 502, message: 'no space left on device' })
   assert.equal((await world.cluster.pinset()).size, 0)
+})
+
+/** The text of a response that has to break off. */
+async function untilBroken({ body }: Response): Promise<string> {
+  let text = ''
+  await assert.rejects(async () => {
+    for await (const bytes of body ?? []) text += Buffer.from(bytes)
+  }, /terminated/)
+  return text
+}
+
+// Evidence for: Upload
+test('a root is answered once a second Kubo has it, and heartbeats or progress keep the connection open until then', async () => {
+  await using world = await open({ add: reads({ Name: 'x', Hash: a, Size: '9' }) }, { peers: 2, pinTimeoutMs: 100 })
+  const copied = Promise.withResolvers<void>()
+  world.cluster.kubos[1]?.faults.set(`pin/add ${a}`, { type: 'slow', until: copied.promise })
+  const root = { name: 'x', cid: a, size: 9 }
+  assert.deepEqual(lines(await (await world.add('wait=committed')).text()), [root])
+  // Each response begins with its first heartbeat or progress.
+  const answers = await Promise.all(['', 'stream-channels=false', 'copy-progress=true'].map(query => world.add(query)))
+  copied.resolve()
+  const [stream = '', list = '', progress = ''] = await Promise.all(answers.map(answer => answer.text()))
+  assert.match(stream, /^ +\{[^\n]*\n$/)
+  assert.deepEqual([JSON.parse(stream), JSON.parse(list)], [root, [root]])
+  const [first, ...later] = lines(progress)
+  assert.deepEqual([first.cid, first.copies.wanted, first.copies.done, later.at(-1)], [null, 2, false, root])
+})
+
+// Evidence for: Upload
+test('an upload whose second copy fails leaves the pins as they were, but a client that stops waiting leaves its pin', async () => {
+  const stored = [a, b].map(Hash => ({ Name: Hash, Hash, Size: '9' }))
+  await using world = await open({ add: reads(...stored) }, { peers: 2, pinTimeoutMs: 100 })
+  const { cluster } = world
+  const faults = cluster.kubos[1]?.faults ?? assert.fail()
+  await cluster.pin(a, { name: 'earlier' })
+  faults.set(`pin/add ${b}`, { type: 'error', message: 'block was not found' })
+  const body = form()
+  body.append('file', new Blob(['y']), 'y')
+  const failed = await world.add('name=later', body)
+  assert.equal(failed.status, 502)
+  assert.match(await messageOf(failed), /block was not found/)
+  const names = async () => [...(await cluster.pinset()).values()].map(({ name }) => name)
+  assert.deepEqual(await names(), ['earlier'])
+
+  const copied = Promise.withResolvers<void>()
+  faults.set(`pin/add ${b}`, { type: 'slow', until: copied.promise })
+  await (await world.add('name=later', body)).body?.cancel()
+  await sleep(1_000)
+  copied.resolve()
+  assert.deepEqual(await names(), ['later', 'later'])
 })
 
 // Evidence for: Upload
@@ -395,11 +448,11 @@ const head = 'POST /add HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nCont
 const part = '--b\r\nContent-Disposition: form-data; name="file"; filename="x"\r\n\r\n'
 
 /** `fetch` knows no trailers. */
-async function rawAdd(url: string, content: string): Promise<{ readonly text: string; readonly trailer: string }> {
+async function rawAdd(url: string, content: string, headers = ''): Promise<{ readonly text: string; readonly trailer: string }> {
   const { hostname, port } = new URL(url)
   const body = `${part}${content}\r\n--b--\r\n`
   const socket = connect(Number(port), hostname)
-  socket.write(`${head}Content-Length: ${body.length}\r\n\r\n${body}`)
+  socket.write(`${head}${headers}Content-Length: ${body.length}\r\n\r\n${body}`)
   const text = Buffer.concat(await socket.toArray()).toString()
   return { text, trailer: text.slice(text.lastIndexOf('\r\n0\r\n')) }
 }
