@@ -31,6 +31,8 @@ x-variables: &variables
   CLUSTER_LISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9096
   CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9097
   CLUSTER_GATEWAY_HTTPLISTENMULTIADDRESS: /ip4/0.0.0.0/tcp/9098
+  # Programs on this host call from Docker's network. Remove this line before you publish a port beyond 127.0.0.1: callers then need a token.
+  CLUSTER_FLOTILLA_TRUSTEDNETWORKS: private
   # Collects garbage in the Kubos that kubo-settings.sh has found new. "true" does so in all, and "false" in none.
   CLUSTER_FLOTILLA_AUTOGC: marked
   # Moves copies from full members to empty ones, if the cluster was created with this line.

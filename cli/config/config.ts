@@ -5,6 +5,7 @@
  * @see https://ipfscluster.io/documentation/reference/configuration/
  */
 import { hostname } from 'node:os'
+import { isLocalOnly } from '../../src/text/address.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import {
   accessRules,
@@ -106,7 +107,7 @@ export const rows = {
       'disable_repinning',
       flag,
       false,
-      'Do not replace copies that are lost with a peer or keep failing, and do not add copies up to the maximum. ipfs-cluster writes true into its files: remove the key there.'
+      'Do not replace copies that are lost with a peer or keep failing, and do not add copies up to the maximum. The true that ipfs-cluster writes into its files has no effect: use "flotilla config set".'
     ),
     monitorPingIntervalMs: row('monitor_ping_interval', duration({ leastMs: 100 }), 15_000, 'Longest time between two health reports.')
   }),
@@ -165,7 +166,7 @@ export const rows = {
         'listen_multiaddress',
         httpAddresses,
         ['/ip4/127.0.0.1/tcp/9095' as Multiaddr],
-        'Addresses of the IPFS proxy, for IPFS tools. Anybody who can connect can do everything that Kubo allows.'
+        'Addresses of the IPFS proxy, for IPFS tools.'
       ),
       nodeMultiaddress: row(
         'node_multiaddress',
@@ -201,9 +202,10 @@ export const rows = {
       ),
       pinnedOnly: row(
         'pinned_only',
-        flag,
-        false,
-        'Serve every block that the cluster has pinned, and nothing else. Holders then keep an index of their blocks.'
+        orWord(flag, 'auto'),
+        'auto',
+        'Serve every block that the cluster has pinned, and nothing else. Holders then keep an index of their blocks. auto is true if the gateway has no passwords, and listens beyond loopback or has a public_url.',
+        rare
       ),
       cacheBytes: row(
         'cache_bytes',
@@ -476,15 +478,8 @@ export const rows = {
     readFromHolders: row(
       'read_from_holders',
       flag,
-      false,
-      'Whether a holder answers a read at the IPFS proxy of a pin that this peer does not have, so that the read leaves no copy here. With false, that begins only when this peer is short of space. "flotilla init" writes true.',
-      { inNewFile: true }
-    ),
-    strictPinning: row(
-      'strict_pinning',
-      flag,
-      false,
-      'Refuse, with status 501, commands that would pin on one Kubo only. Otherwise they pass, with a warning in the log and a metric.'
+      true,
+      'Whether a holder answers a read at the IPFS proxy of a pin that this peer does not have, so that the read leaves no copy here. With false, that begins only when this peer is short of space.'
     ),
     repositorySums: row(
       'repository_sums',
@@ -508,7 +503,14 @@ export const rows = {
       'require_token',
       flag,
       false,
-      'Whether ports 9094, 9095 and 9097 refuse callers without a token (flotilla token add). Passwords and the secrets of flotilla.door_access still work. If false, a port without passwords lets anyone do everything.'
+      'Whether ports 9094, 9095 and 9097 refuse callers without a token (flotilla token add). Passwords and the secrets of flotilla.door_access still work. If false, a port without passwords refuses only callers from other machines.'
+    ),
+    trustedNetworks: row(
+      'trusted_networks',
+      networks,
+      [],
+      'Networks whose programs may do everything without a login, as those on this machine may, at a port that has no passwords. flotilla.require_token ends that for both.',
+      rare
     ),
     hostNames: row(
       'host_names',
@@ -538,10 +540,10 @@ export const rows = {
     ),
     configFormat: row(
       'config_format',
-      integer({ least: 1, most: 2 }),
+      integer({ least: 1, most: 3 }),
       1,
-      'Format of this file. "flotilla init" writes 2. In format 1, which ipfs-cluster and flotilla 0.6.0 write, a repin_pins_at_once of 20 and a pin_recover_interval of 12m mean auto.',
-      { inNewFile: 2 }
+      'Format of this file. "flotilla init" writes 3. In format 1, which ipfs-cluster and flotilla 0.6.0 write, a repin_pins_at_once of 20 and a pin_recover_interval of 12m mean auto. So does a pinned_only of false in a file that flotilla has written in format 1 or 2.',
+      { inNewFile: 3 }
     ),
     logLevel: row('log_level', choice('debug', 'info', 'warn', 'error', 'silent'), 'info', 'Lowest level of the lines that are logged.'),
     closeTimeoutMs: row('close_timeout', duration(), 3_000, 'Time limit for running calls when the peer stops.')
@@ -562,6 +564,16 @@ export type Config = Omit<ValuesOf<Rows>, 'api'> & {
 
 /** The server that stays closed unless the file has its section. New files leave it out. */
 export const optInServer = 'gateway' satisfies keyof Config['api']
+
+/** Whether other machines can use the gateway without a password. */
+export function isPublicGateway(gateway: Config['api']['gateway']): boolean {
+  return gateway?.basicAuthCredentials === null && (gateway.publicUrl !== '' || !gateway.httpListenMultiaddress.every(isLocalOnly))
+}
+
+/** The value of `pinned_only`, with `auto` decided. */
+export function isPinnedOnly(gateway: Config['api']['gateway']): boolean {
+  return gateway?.pinnedOnly === 'auto' ? isPublicGateway(gateway) : gateway?.pinnedOnly === true
+}
 
 /** Values to set, in the shape of {@link Config}. Missing keys stay as they are. */
 export type ConfigChanges = ChangesOf<Rows>
@@ -594,15 +606,14 @@ function httpServer(address: Multiaddr) {
       'basic_auth_credentials',
       credentials,
       null,
-      'Users with their passwords; null allows calls without a login.'
+      'Users with their passwords; null allows calls without a login from this machine.'
     ),
     headers: row('headers', headers, {}, 'Headers that are added to every answer.'),
     corsAllowedOrigins: row(
       'cors_allowed_origins',
       origins,
-      ['*'],
-      'Origins of web pages that may call this API. * allows all pages to read; a page that changes pins must be listed by its origin. A new service.json lists none.',
-      { inNewFile: [] }
+      [],
+      'Origins of web pages that may call this API. * names no page: it only lets those read that send a token.'
     ),
     corsAllowedMethods: row('cors_allowed_methods', methods, ['GET'], 'Methods that these pages may use.'),
     corsAllowedHeaders: row('cors_allowed_headers', texts, [], 'Additional request headers that these pages may send.'),

@@ -110,6 +110,7 @@ export const unusedKeys: Readonly<Record<string, Unused>> = {
   'monitor.monbasic': unused(heartbeats, { check_interval: '15s', failure_threshold: 3 }),
   'monitor.pubsubmon.failure_threshold': unused(heartbeats, 3),
   'informer.numpin': unused('pins are placed by free space', { metric_ttl: '10s' }),
+  'flotilla.strict_pinning': unusedSilently('a key of earlier releases of flotilla; what would pin on one Kubo only is always refused'),
   state: unusedSilently('ipfs-cluster does not use it either'),
   datastore: unusedSilently('flotilla.store chooses the engine')
 }

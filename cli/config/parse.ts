@@ -11,7 +11,8 @@ import { autoBases, type Config, type ConfigChanges, configKeys, optInServer, ro
 import { isInContainer, textIn, type Variables } from './environment.ts'
 import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
 import { isRecord, shown } from './kinds.ts'
-import { type ConfigKey, variableOf } from './rows.ts'
+import { type ConfigKey, type Row, variableOf } from './rows.ts'
+import { type StockValue, stockValues } from './stock-values.ts'
 
 export interface ParsedConfig {
   readonly config: Config
@@ -47,7 +48,10 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
   const set = new Map(fromVariables(variables))
   const values = new Map<ConfigKey, unknown>([...configKeys.map(key => [key, key.row.default] as const), ...found.values, ...set])
   for (const [key, value] of inheritedValues(values, { inFile: found.values, inVariables: set })) values.set(key, value)
-  for (const key of formerlyAuto(values)) values.set(key, 'auto')
+  const format = Number(values.get(keyOf(rows.flotilla.configFormat)))
+  if (format === 1) for (const key of formerlyAuto(values)) values.set(key, 'auto')
+  const stock = stockValuesIn(found, format).filter(({ row }) => !set.has(keyOf(row)))
+  for (const { row } of stock) values.set(keyOf(row), row.default)
   const table = nested(values)
   const api = isRecord(json.api) ? json.api : undefined
   const ofGateway = [...set.keys()].filter(({ names }) => names[1] === optInServer)
@@ -64,7 +68,21 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
   // A variable of the gateway suggests that it should be open, so it is reported if the gateway is closed.
   const idle = closed.includes(optInServer) ? ofGateway : []
   const ignored = [...found.unused, ...idle.map(({ row }) => row.variable), ...unusedVariables(variables)]
-  return { config, ignored, doubts: [...doubtsOf(values, { origin, variables }), ...checkPorts(config, origin)] }
+  const unchosen = stock
+    .filter(({ mattersIn }) => mattersIn?.(config) ?? true)
+    .map(
+      ({ row, value, choice }) => `${file}: ${row.path} is ${value}, as init has written it, so it is ignored: if you want that, ${choice}`
+    )
+  return { config, ignored, doubts: [...doubtsOf(values, { origin, variables }), ...unchosen, ...checkPorts(config, origin)] }
+}
+
+function keyOf({ path }: Row<unknown>): ConfigKey {
+  return byPath.get(path) as ConfigKey // every row has a key
+}
+
+function stockValuesIn({ values, paths }: FileValues, format: number): readonly StockValue[] {
+  const origin = { format, has: (path: string) => paths.has(path) }
+  return stockValues.filter(({ row, value, isStockIn }) => values.get(keyOf(row)) === value && isStockIn(origin))
 }
 
 function doubtsOf(
@@ -99,8 +117,6 @@ function inheritedValues(
 
 /** The keys whose numbers mean `auto`, because `init` has written them into every file of format 1. */
 function formerlyAuto(values: ReadonlyMap<ConfigKey, unknown>): readonly ConfigKey[] {
-  const format = configKeys.find(({ row }) => row === rows.flotilla.configFormat)
-  if (format && values.get(format) !== 1) return []
   const bases = new Map<unknown, number>([
     [rows.flotilla.repinPinsAtOnce, autoBases.repinPinsAtOnce],
     [rows.cluster.pinRecoverIntervalMs, autoBases.pinRecoverIntervalMs]
@@ -178,14 +194,17 @@ function objectOf(text: string, file: string): Readonly<Record<string, unknown>>
 
 interface FileValues {
   readonly values: Map<ConfigKey, unknown>
+  /** Of all keys, also those without effect. */
+  readonly paths: Set<string>
   /** Keys that have no effect, and whose value was changed. */
   readonly unused: string[]
 }
 
 function read(json: Readonly<Record<string, unknown>>, file: string): FileValues {
-  const found: FileValues = { values: new Map(), unused: [] }
+  const found: FileValues = { values: new Map(), paths: new Set(), unused: [] }
   const unknown: string[] = []
   for (const [path, value] of leaves(json, '', file)) {
+    found.paths.add(path)
     try {
       if (!readKey(path, value, { file, found })) unknown.push(path)
     } catch (error) {

@@ -6,7 +6,7 @@ import { tagsIn } from '../../src/policy.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
 import type { Multiaddr } from '../../src/types.ts'
-import { autoBases, type Config } from '../config/config.ts'
+import { autoBases, type Config, isPinnedOnly, isPublicGateway } from '../config/config.ts'
 import { environment } from '../config/environment.ts'
 import type { JoinTarget } from '../folder/invitation-file.ts'
 import { ownVersion } from '../own-version.ts'
@@ -74,7 +74,7 @@ export function peerSettings(
     },
     proxyKubo: proxyKubo === ipfshttp.nodeMultiaddress ? null : proxyKubo,
     gateway: api.gateway?.nodeMultiaddress[0] ?? null,
-    isPinnedOnly: api.gateway?.pinnedOnly ?? false,
+    isPinnedOnly: isPinnedOnly(api.gateway),
     exposure: exposureOf({ api, flotilla }),
     isTokenRequired: flotilla.requireToken,
     tracker: {
@@ -119,10 +119,10 @@ function exposureOf({ api, flotilla }: Pick<Config, 'api' | 'flotilla'>): PeerSe
     ...[restapi, pinsvcapi].flatMap(port => (port?.basicAuthCredentials === null ? port.httpListenMultiaddress : [])),
     ...(ipfsproxy && !proxyHasSecrets ? ipfsproxy.listenMultiaddress : [])
   ]
-  const isGatewayPublic = gateway !== null && (Boolean(gateway.publicUrl) || !gateway.httpListenMultiaddress.every(isLocalOnly))
+  const isLocal = flotilla.trustedNetworks.length === 0 || open.every(isLocalOnly)
   return {
-    withoutPassword: open.length === 0 ? 'none' : open.every(isLocalOnly) ? 'local' : 'network',
-    isGatewayUnrestricted: isGatewayPublic && !gateway.pinnedOnly && gateway.basicAuthCredentials === null
+    withoutPassword: open.length === 0 ? 'none' : isLocal ? 'local' : 'network',
+    isGatewayUnrestricted: isPublicGateway(gateway) && !isPinnedOnly(gateway)
   }
 }
 

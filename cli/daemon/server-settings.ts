@@ -5,7 +5,7 @@ import type { openServers } from '../../proxy/servers.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
-import { type Config, rows } from '../config/config.ts'
+import { type Config, isPinnedOnly, rows } from '../config/config.ts'
 import { inHome } from '../config/environment.ts'
 
 export type ServerSettings = Parameters<typeof openServers>[1]
@@ -22,13 +22,13 @@ export function serverSettings(config: Config, folder: string): ServerSettings {
     observations: { metrics },
     flotilla
   } = config
-  const { closeTimeoutMs, requireToken: isTokenRequired } = flotilla
+  const { closeTimeoutMs, requireToken: isTokenRequired, trustedNetworks } = flotilla
   const hostNames = hostNamesOf(config)
   return {
     gateway: gateway && {
       listen: gateway.httpListenMultiaddress,
       nodes: gateway.nodeMultiaddress,
-      pinnedOnly: gateway.pinnedOnly,
+      pinnedOnly: isPinnedOnly(gateway),
       cacheBytes: gateway.cacheBytes,
       router: { publicUrl: gateway.publicUrl, listsKubos: gateway.routerListsKubos },
       clients: {
@@ -45,6 +45,7 @@ export function serverSettings(config: Config, folder: string): ServerSettings {
     rest: restapi && {
       ...apiSettings(restapi, { folder, hostNames, closeTimeoutMs }),
       isTokenRequired,
+      trustedNetworks,
       kubo: {
         node: ipfshttp.nodeMultiaddress,
         authorization: flotilla.kuboAuthorization && authorizationOf(flotilla.kuboAuthorization.reveal()),
@@ -54,6 +55,7 @@ export function serverSettings(config: Config, folder: string): ServerSettings {
     pinning: pinsvcapi && {
       ...apiSettings(pinsvcapi, { folder, hostNames, closeTimeoutMs }),
       isTokenRequired,
+      trustedNetworks,
       isByDefault: pinsvcapi.httpListenMultiaddress.join() === rows.api.pinsvcapi.httpListenMultiaddress.default.join()
     },
     kubo: ipfsproxy && {
@@ -65,11 +67,11 @@ export function serverSettings(config: Config, folder: string): ServerSettings {
       pinTimeoutMs: ipfshttp.pinTimeoutMs,
       restHeaderBytes: restapi?.maxHeaderBytes ?? rows.api.restapi.maxHeaderBytes.default,
       profileFile: resolve(folder, 'data', 'kubo-profile.json'),
-      isStrict: flotilla.strictPinning,
       sums: flotilla.repositorySums,
       hostNames,
       access: Object.values(flotilla.doorAccess?.reveal() ?? {}),
       isTokenRequired,
+      trustedNetworks,
       closeTimeoutMs
     }
   }

@@ -15,6 +15,7 @@ import { withIpv6IfNeeded } from '../config/ipv6.ts'
 import { credentials, isRecord } from '../config/kinds.ts'
 import { changesFromVariables } from '../config/parse.ts'
 import type { Row } from '../config/rows.ts'
+import { stockValues } from '../config/stock-values.ts'
 import { exists } from './peer-folder.ts'
 
 /** Changes no setting of this start, because a variable overrides each value that is taken out. After a failure, the next start tries again. */
@@ -86,6 +87,7 @@ function hasDefaultGateway(text: string): boolean {
   const json: unknown = JSON.parse(text)
   return configKeys.every(({ names, row }) => {
     const value = at(json, row.path.split('.'))
-    return names[1] !== optInServer || value === undefined || isDeepStrictEqual(value, row.kind.toJson(row.default))
+    const isStock = stockValues.some(stock => stock.row === row && stock.value === value)
+    return names[1] !== optInServer || value === undefined || isStock || isDeepStrictEqual(value, row.kind.toJson(row.default))
   })
 }

@@ -2,9 +2,8 @@
  * Finds the client of a request, also behind reverse proxies. Anybody can send `X-Forwarded-For`, so it is read from the right, and only as
  * far as trusted proxies have written it.
  */
-import { isIP } from 'node:net'
 import { Recent } from '../../src/runtime/recent.ts'
-import { localNetworks, Networks } from '../../src/text/networks.ts'
+import { addressOfHop, localNetworks, Networks } from '../../src/text/networks.ts'
 
 export interface ClientSettings {
   /** Networks whose `X-Forwarded-For` is believed. */
@@ -44,7 +43,7 @@ export class Clients {
     const hops = forwardedFor === undefined ? [] : String(forwardedFor).split(',')
     let client = this.#classify(remoteAddress ?? '127.0.0.1')
     while (client.isTrusted && hops.length > 0) {
-      const address = addressIn(hops.pop() ?? '')
+      const address = addressOfHop(hops.pop() ?? '')
       // Such as `unknown`. The request counts as that of the proxy.
       if (address === undefined) break
       client = this.#classify(address)
@@ -67,13 +66,6 @@ export class Clients {
     this.#known.set(written, known)
     return known
   }
-}
-
-/** Some proxies add the port. */
-function addressIn(hop: string): string | undefined {
-  const text = hop.trim()
-  const address = /^\[(.+)\](?::\d+)?$/.exec(text)?.[1] ?? /^([\d.]+):\d+$/.exec(text)?.[1] ?? text
-  return isIP(address) === 0 ? undefined : address
 }
 
 function canonical(address: string): Pick<Client, 'address' | 'key'> {

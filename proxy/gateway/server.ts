@@ -73,7 +73,7 @@ export async function openGatewayServer(parts: GatewayParts, settings: GatewaySe
     ...limits,
     ...settings,
     headers: {},
-    cors: { ...defaultCors, allowedOrigins: [] },
+    cors: defaultCors,
     isTokenRequired: false,
     hostNames: []
   }

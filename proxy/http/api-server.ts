@@ -24,6 +24,7 @@ import { RefusedSecrets, type SecretMetrics } from './refused-secrets.ts'
 import { begin, type ErrorForm, refuse, sendError, sendJson, stoppingName } from './reply.ts'
 import { requestLog } from './request-log.ts'
 import { drain, listen, type OpenServer, opened } from './server.ts'
+import { TrustedCallers } from './trusted-callers.ts'
 
 /** The defaults are those of `api.restapi` in ipfs-cluster's configuration. */
 export interface ApiServerSettings {
@@ -35,6 +36,8 @@ export interface ApiServerSettings {
   readonly basicAuth: Readonly<Record<string, string>> | null
   /** Whether a port without passwords refuses callers without a token; the setting `flotilla.require_token`. */
   readonly isTokenRequired: boolean
+  /** Networks that need no token otherwise, besides this machine; the setting `flotilla.trusted_networks`. Default: none. */
+  readonly trustedNetworks?: readonly string[]
   /** Added to every response of a route. */
   readonly headers: Readonly<Record<string, readonly string[]>>
   readonly cors: CorsSettings
@@ -126,9 +129,10 @@ class ApiServer implements OpenServer {
   readonly #stopping = new AbortController()
 
   constructor(parts: ApiServerParts, service: Service, settings: ApiServerSettings, addRoutes: AddRoutes) {
-    const { basicAuth, isTokenRequired } = settings
+    const { basicAuth, isTokenRequired, trustedNetworks = [] } = settings
     const port = service.name === 'rest' ? 'rest' : service.name === 'pinsvc' ? 'pinning' : undefined
-    const callers = new RequestCallers({ authentication: new Authentication(basicAuth), access: parts.access, isTokenRequired, port })
+    const [authentication, trusted] = [new Authentication(basicAuth), new TrustedCallers(trustedNetworks)]
+    const callers = new RequestCallers({ authentication, access: parts.access, isTokenRequired, trusted, port })
     this.#app = createApp(parts, service, settings, callers)
     this.#app.decorate(stoppingName, this.#stopping.signal)
     addRoutes(this.#app, callers)
@@ -142,7 +146,7 @@ class ApiServer implements OpenServer {
 
   async start(): Promise<void> {
     await this.#app.ready()
-    const { title, listenSetting, section } = this.#service
+    const { title, listenSetting } = this.#service
     for (const address of this.#settings.listen) {
       const server = await this.#createServer(this.#settings.certificate)
       this.addresses.push(await listen(server, address, listenSetting, this.#settings.listen))
@@ -152,8 +156,6 @@ class ApiServer implements OpenServer {
     }
     if (this.#serveHttp !== undefined) await this.#serveTunneled(this.#serveHttp)
     this.#log.info({ addresses: this.addresses }, `${title} open`)
-    if (section !== null && this.#settings.cors.allowedOrigins.includes('*'))
-      this.#log.info({ reason: `* is in ${section}.cors_allowed_origins` }, 'every web page may read pins and names of this cluster')
   }
 
   async #serveTunneled(serveHttp: NonNullable<ApiServerParts['serveHttp']>): Promise<void> {
@@ -349,9 +351,9 @@ function checkCredentials(reply: FastifyReply, checks: Checks, cors: CorsSetting
   const path = (raw.url ?? '/').split('?', 1)[0] ?? ''
   const isOpen = service.openPaths?.includes(path) || (path === '/' && service.hasPage && wantsPage(raw.headers))
   if (raw.method === 'OPTIONS' || ((raw.method === 'GET' || raw.method === 'HEAD') && isOpen))
-    return checkOrigin(reply, checks, cors, isPreflight)
+    return checkOrigin(reply, checks, cors, { isPreflight, hasToken: false })
   const onVerified = (refused: Awaited<ReturnType<RequestCallers['refusal']>>) => {
-    if (refused === undefined) return checkOrigin(reply, checks, cors, isPreflight)
+    if (refused === undefined) return checkOrigin(reply, checks, cors, { isPreflight, hasToken: callers.hasBearerToken(raw) })
     if (refused instanceof ClusterError) {
       sendError(reply, refused, service.errors)
       return false
@@ -372,12 +374,17 @@ function checkCredentials(reply: FastifyReply, checks: Checks, cors: CorsSetting
 }
 
 /** Answers preflights, refuses origins that are not allowed, and redirects a path with a trailing slash. */
-function checkOrigin(reply: FastifyReply, checks: Checks, cors: CorsSettings, isPreflight: boolean): boolean {
+function checkOrigin(
+  reply: FastifyReply,
+  checks: Checks,
+  cors: CorsSettings,
+  { isPreflight, hasToken }: { isPreflight: boolean; hasToken: boolean }
+): boolean {
   const { raw } = reply.request
   const { service, refusedPages } = checks
   if (service.isForPages) return true
   const isOwn = service.hasPage && isOwnPage(raw.headers, checks.hostNames)
-  const foreign = isOwn ? undefined : foreignRefusal(raw, cors, service.section)
+  const foreign = isOwn ? undefined : foreignRefusal(raw, cors, { section: service.section, hasToken })
   const refusal = foreign && ((service.hasPage && proxiedPageRefusal(raw.headers)) || foreign)
   // Browsers do not show the text of a refused preflight, so the reason is logged.
   if (refusal !== undefined) refusedPages.warn({ reason: refusal }, 'a page was refused')
@@ -407,8 +414,7 @@ function corsFor(
 ): CorsSettings | Promise<CorsSettings> {
   const { origin } = request.headers
   if (!service.hasPage || origin === undefined || isOwnPage(request.headers, hostNames)) return cors
-  // Members are asked only about origins that would otherwise be refused.
-  if (isNamed(origin, cors) || (request.method !== 'OPTIONS' && foreignRefusal(request, cors) === undefined)) return cors
+  if (isNamed(origin, cors)) return cors
   const rules = (isMember: boolean) => (isMember ? { ...memberCors, allowedOrigins: [origin] } : cors)
   const isMember = isOfMember(origin)
   return isMember instanceof Promise ? isMember.then(rules) : rules(isMember)

@@ -5,6 +5,7 @@ import { tokenIn } from '../../src/api/customers.ts'
 import { ClusterError, expiredTokenOf } from '../../src/errors.ts'
 import type { Port } from '../../src/types.ts'
 import type { Authentication, Unauthorized } from './auth.ts'
+import { loginNeeded, type TrustedCallers } from './trusted-callers.ts'
 
 const tokenNeeded = 'unauthorized: this port needs a token (flotilla.require_token)'
 
@@ -14,6 +15,8 @@ interface CallersParts {
   readonly access: Access | undefined
   /** Whether a port without passwords refuses callers without a token, unless that is set for the cluster. */
   readonly isTokenRequired: boolean
+  /** Who may call such a port without a token while none is required. */
+  readonly trusted: TrustedCallers
   /** Absent for servers that change no pins. They never require a token. */
   readonly port?: Port | undefined
 }
@@ -37,9 +40,9 @@ export class RequestCallers {
     const { authorization } = request.headers
     const token = access && tokenIn(authorization)
     if (token === undefined) {
-      const isTokenRequired = (port && access?.policy().isTokenRequired) ?? this.#parts.isTokenRequired
-      if (!isTokenRequired || authentication.userCount > 0) return authentication.refusal(authorization)
-      return { ...authentication.missing, message: tokenNeeded, isWrong: authorization !== undefined }
+      const message = authentication.userCount > 0 ? undefined : this.#whyTokenIsNeeded(request)
+      if (message === undefined) return authentication.refusal(authorization)
+      return { ...authentication.missing, message, isWrong: authorization !== undefined }
     }
     const owner = access?.holder(token, addressOf(request), port)
     if (owner === undefined || owner instanceof ClusterError) {
@@ -55,6 +58,15 @@ export class RequestCallers {
     }
     this.#tokenOwners.set(request, owner)
     return undefined
+  }
+
+  /** For a port without passwords. @returns `undefined` if this caller needs no token */
+  #whyTokenIsNeeded({ socket, headers }: IncomingMessage): string | undefined {
+    const { access, port, isTokenRequired, trusted } = this.#parts
+    if ((port && access?.policy().isTokenRequired) ?? isTokenRequired) return tokenNeeded
+    // A server that accepts no tokens changes nothing.
+    if (port === undefined || access === undefined || trusted.has(socket, headers['x-forwarded-for'])) return undefined
+    return `unauthorized: ${loginNeeded}`
   }
 
   /**
@@ -73,6 +85,11 @@ export class RequestCallers {
   /** Whether an authenticated request came with a token of the cluster. */
   hasToken(request: IncomingMessage): boolean {
     return this.#tokenOwners.has(request)
+  }
+
+  /** Whether an authenticated request came with a valid bearer token. Unlike a password, a browser never adds one by itself. */
+  hasBearerToken(request: IncomingMessage): boolean {
+    return /^bearer /i.test(request.headers.authorization ?? '') && (this.hasToken(request) || this.userCount > 0)
   }
 
   /** The response to `POST /token`: a JWT for a user, or the cluster token that the caller sent. `undefined` if no password is needed. */

@@ -7,7 +7,7 @@ import { faultHeader, indexHeader, ownPageHeader, recordsAgeHeader, trailerLineH
 
 export interface CorsSettings {
   /**
-   * `*` allows every origin to read. Origins that may change something must be listed. Within an origin, one `*` stands for any text, as in rs/cors:
+   * `*` names nobody: it lets a page read only if that sends a token. Within an origin, one `*` stands for any text, as in rs/cors:
    * `https://*.example.com`, `http://localhost:*`.
    */
   readonly allowedOrigins: readonly string[]
@@ -22,7 +22,7 @@ export interface CorsSettings {
 }
 
 export const defaultCors: CorsSettings = {
-  allowedOrigins: ['*'],
+  allowedOrigins: [],
   allowedMethods: ['GET'],
   allowedHeaders: [],
   exposedHeaders: ['Content-Type', 'X-Stream-Output', 'X-Chunked-Output', 'X-Content-Length'],
@@ -68,13 +68,14 @@ export function allowOrigin(request: IncomingMessage, response: ServerResponse, 
 /**
  * Checks a request of a page, or the request that a preflight announces. Programs send no origin and always pass.
  *
- * @param section of the configuration that can allow the request; `null` if none can
+ * @param options.section of the configuration that can allow the request; `null` if none can
+ * @param options.hasToken whether the request has a valid token that the page itself has added
  * @returns one sentence that names the setting to change; `undefined` if the request may pass
  */
 export function foreignRefusal(
   { method = '', headers }: IncomingMessage,
   settings: CorsSettings,
-  section: string | null = 'api.restapi'
+  { section, hasToken }: { readonly section: string | null; readonly hasToken: boolean }
 ): string | undefined {
   const { origin } = headers
   const asked = method === 'OPTIONS' ? (headers['access-control-request-method'] ?? method) : method
@@ -88,10 +89,12 @@ export function foreignRefusal(
     const isForeign = headers['sec-fetch-site'] === 'cross-site' || headers['sec-fetch-site'] === 'same-site'
     // Links to this address may be followed, because the page with the link does not see the response. Images and scripts are refused: any page could make
     // the peer compute lists by them.
-    if (!isForeign || (isReading && (headers['sec-fetch-mode'] !== 'no-cors' || settings.allowedOrigins.includes('*')))) return undefined
+    if (!isForeign || (isReading && headers['sec-fetch-mode'] !== 'no-cors')) return undefined
     return `a page of an unknown origin may not ${what} anything here${originAdvice(section)}`
   }
-  if (allowedOrigin(origin, wanted, settings) !== undefined) return undefined
+  // A preflight never has the token of the request that it announces.
+  const isKnown = isNamed(origin, settings) || hasToken || method === 'OPTIONS'
+  if (isKnown && allowedOrigin(origin, wanted, settings) !== undefined) return undefined
   if (origin === noOrigin)
     return `a page without an origin, such as a file or a sandboxed frame, may not ${what} anything here${originAdvice(section)}`
   const shown = quoted(origin)
@@ -110,7 +113,7 @@ function originAdvice(section: string | null): string {
 /** Value of `Access-Control-Allow-Origin`; `undefined` if the request is not allowed. */
 function allowedOrigin(origin: string, method: string, settings: CorsSettings): string | undefined {
   if (!isAllowedMethod(method, settings)) return undefined
-  if (isNamed(origin, settings) && (readingMethods.has(method) || origin !== noOrigin)) return origin
+  if (isNamed(origin, settings)) return origin
   if (!readingMethods.has(method)) return undefined
   if (settings.allowedOrigins.includes('*')) return '*'
   return settings.allowedOrigins.some(pattern => matches(origin, pattern)) ? origin : undefined
@@ -120,9 +123,10 @@ function isAllowedMethod(method: string, { allowedMethods }: CorsSettings): bool
   return allowedMethods.some(allowed => allowed.toUpperCase() === method)
 }
 
-/** Whether the operator has listed this origin's site. A wildcard that any site can match does not count. */
+/** Whether the operator has listed this origin's site. A wildcard that any site can match does not count, and neither does `null`. */
 export function isNamed(origin: string, { allowedOrigins }: CorsSettings): boolean {
-  return origin !== '*' && allowedOrigins.some(pattern => (!pattern.includes('*') || hasDomain.test(pattern)) && matches(origin, pattern))
+  if (origin === '*' || origin === noOrigin) return false
+  return allowedOrigins.some(pattern => (!pattern.includes('*') || hasDomain.test(pattern)) && matches(origin, pattern))
 }
 
 /** The `*` stands for a part before the domain, or for the port. */

@@ -56,6 +56,11 @@ export function wantsPage({ accept = '' }: IncomingHttpHeaders): boolean {
   return accept.includes('text/html')
 }
 
+/** Whether a browser has sent the request, for whichever page. */
+export function isOfBrowser(headers: IncomingHttpHeaders): boolean {
+  return headers.origin !== undefined || headers['sec-fetch-site'] !== undefined || isOfBrowserWithoutTls(headers)
+}
+
 /**
  * Whether the request comes from a page that this server has served. Over HTTPS and on localhost, browsers say so in `Sec-Fetch-Site`.
  * Otherwise the origin must equal `Host`, with a name that an attacker cannot have.

@@ -23,6 +23,8 @@ import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
 import { reverseProxyOf } from '../http/reverse-proxy.ts'
 import { drain, listen, type OpenServer, opened } from '../http/server.ts'
+import { loginNeeded, TrustedCallers } from '../http/trusted-callers.ts'
+import { isForeign } from './access/gate.ts'
 import type { Ports } from './access/origins.ts'
 import { ProxySecrets } from './access/proxy-secrets.ts'
 import { readable, tokenRefusal } from './access/token-rights.ts'
@@ -39,10 +41,10 @@ import { MemberRelay } from './failover/member-relay.ts'
 import { outageWorker } from './failover/outages.ts'
 import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
-import { Connection, type ConnectionParts, type Decision, type Exchange, type FinalDecision } from './http/connection.ts'
+import { Connection, type ConnectionParts, type Decision, type Exchange, type FinalDecision, finalDecision } from './http/connection.ts'
 import { DownloadSlots, downloadCommands } from './http/download-slots.ts'
-import { hasBody, headerOf, headerPairs, type RequestHead } from './http/head.ts'
-import { readQuery, requestPathOf, splitTarget } from './http/target.ts'
+import { hasBody, headerOf, headerPairs, type RequestHead, valuesOf } from './http/head.ts'
+import { isOfApi, readQuery, requestPathOf, splitTarget } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
 import { leasedCall } from './leases/leased-calls.ts'
 import { storingOf } from './leases/storing-commands.ts'
@@ -73,18 +75,18 @@ export interface IpfsProxySettings {
   readonly profileFile: string | undefined
   /** Whether `repo/stat`, `stats/repo` and `repo/gc` cover the Kubos of all peers, or only the Kubo behind the proxy. */
   readonly sums: 'all' | 'local'
-  /** Refuses commands that pin and that the proxy cannot replicate. Otherwise they pass, with a warning in the log. */
-  readonly isStrict: boolean
   /** Host names that browsers may use, besides addresses and local names; the setting `flotilla.host_names`. */
   readonly hostNames: readonly string[]
   /** Secrets of clients, and the paths that each may use. If there are none, Kubo authorizes each client. */
   readonly access: readonly AccessRule[]
   /** Whether callers without a token are refused, unless `access` allows them; the setting `flotilla.require_token`. */
   readonly isTokenRequired: boolean
+  /** Networks that need no login otherwise, besides this machine; the setting `flotilla.trusted_networks`. */
+  readonly trustedNetworks: readonly string[]
 }
 
 export interface IpfsProxyMetrics extends SecretMetrics {
-  countUnreplicated(command: string, fate: 'passed' | 'refused'): void
+  countUnreplicated(command: string): void
 }
 
 interface IpfsProxyParts {
@@ -113,6 +115,8 @@ interface Client {
 
 /** Kubo does not fail at a bad block inside a file, but waits for another node to send it. */
 const stallCheckMs = 2_000
+const pageNotNamed =
+  'a * in API.HTTPHeaders.Access-Control-Allow-Origin of Kubo lets no page use the cluster: replace it with the origins of your pages, or have them send a token'
 const secretMissing =
   'flotilla.kubo_authorization is for this peer alone: have clients show a secret of API.Authorizations of Kubo, or name secrets for them in flotilla.door_access'
 
@@ -129,6 +133,7 @@ class IpfsProxy implements OpenServer {
   readonly #upstream: Upstream
   readonly #secrets: ProxySecrets
   readonly #tokens: Access
+  readonly #trusted: TrustedCallers
   /** For clients without a token. */
   readonly #runner: CommandRunner
   /** For clients with a token and for other members, whose calls reach Kubo with the secret of this peer. */
@@ -160,6 +165,7 @@ class IpfsProxy implements OpenServer {
     this.#upstream = new Upstream(settings.node, nodeAuthorization === null ? null : authorizationOf(nodeAuthorization))
     this.#secrets = new ProxySecrets(settings.access)
     this.#tokens = access
+    this.#trusted = new TrustedCallers(settings.trustedNetworks)
     this.#unreplicated = new UnreplicatedCommands({ upstream: this.#upstream, log })
     this.#hostNames = new HostNames(settings.hostNames)
     this.#refusedPages = new RateLimitedLine(log)
@@ -229,11 +235,13 @@ class IpfsProxy implements OpenServer {
 
   #accept(client: Socket): void {
     const ports: Ports = { proxy: client.localPort ?? null, kubo: this.#upstream.port }
-    const decide = (head: RequestHead, outage?: ClusterError) => this.#decide(head, { ports, address: client.remoteAddress ?? '', outage })
+    const address = client.remoteAddress ?? ''
+    const decide = (head: RequestHead) => this.#admit(head, client, ports, () => this.#decide(head, { ports, address }))
     const retry = (head: RequestHead, error: Error) => {
       // A read that was stopped for lack of space would fill the next member too.
       if (isFault(error, 'refused')) return undefined
-      const decision = relayableCall(head) && decide(head, this.#upstream.unreachable(error))
+      // The request was admitted before it went to Kubo.
+      const decision = relayableCall(head) && this.#decide(head, { ports, address, outage: this.#upstream.unreachable(error) })
       return decision?.kind === 'serve' ? decision.serve : undefined
     }
     this.#open({ client, decide, retry })
@@ -267,15 +275,46 @@ class IpfsProxy implements OpenServer {
     for (const path of readQuery(splitTarget(target).query).get('arg') ?? []) this.#content.reportFailedRead(this.#content.self, path)
   }
 
+  /**
+   * Keeps other machines and the pages of other origins out, unless they have to log in or Kubo names their origin. Only Kubo knows whether it
+   * checks that, and it may have restarted with other settings, so it is asked.
+   */
+  #admit({ method, target, headers }: RequestHead, socket: Socket, ports: Ports, decide: () => Decision): Decision {
+    const authorization = headerOf(headers, 'authorization')
+    // In these cases `decide` checks a login.
+    if (this.#secrets.isOn || this.#isTokenRequired || tokenIn(authorization) !== undefined) return decide()
+    const isTrusted = this.#trusted.has(socket, valuesOf(headers, 'x-forwarded-for'))
+    // Kubo runs commands only for a POST, to which every browser adds the origin.
+    const isPage = method === 'POST' && headerOf(headers, 'origin') !== undefined && isForeign(headers, ports)
+    if (isTrusted && !isPage) return decide()
+    // Kubo checks secrets only for its commands, and not for paths such as /debug. A preflight never has one.
+    if (method === 'OPTIONS' && isOfApi(target)) return decide()
+    if (!isTrusted && (authorization === undefined || !isOfApi(target))) return refuse(403, loginNeeded)
+    const askKubo = async (signal: AbortSignal): Promise<FinalDecision> => {
+      const { isKuboUp, refusal } = await this.#runner.gate.checkStranger({ isPage: isTrusted }, ports)
+      if (refusal && !isKuboUp) return serve(({ response }) => response.send(refusal.status, refusal.headers, refusal.body))
+      if (refusal?.status === 401 || refusal?.status === 403) return finalDecision(decide(), signal)
+      return isTrusted ? this.#refusePage(pageNotNamed) : refuse(403, loginNeeded)
+    }
+    return { kind: 'look up', decide: signal => askKubo(signal).catch(error => serve(({ response }) => sendFailure(response, error))) }
+  }
+
+  get #isTokenRequired(): boolean {
+    return this.#tokens.policy().isTokenRequired ?? this.#settings.isTokenRequired
+  }
+
+  /** Browsers do not show such an answer to the page, so the reason is logged. */
+  #refusePage(reason: string): FinalDecision {
+    this.#refusedPages.warn({ reason }, 'a page was refused')
+    return refuse(403, reason)
+  }
+
   #decide(head: RequestHead, { ports, address, outage }: Pick<Client, 'ports' | 'address' | 'outage'>): Decision {
     const path = requestPathOf(head.target)
     // The path only: the query may hold secrets.
     this.#log.debug({ method: head.method, path }, 'kubo call')
     const refusal = this.#hostRefusal(head)
-    if (refusal !== undefined) {
-      this.#refusedPages.warn({ reason: refusal }, 'a page was refused')
-      return refuse(403, refusal)
-    }
+    if (refusal !== undefined) return this.#refusePage(refusal)
     const caller = this.#callerOf(head, address)
     if (caller instanceof ClusterError) return this.#denyToken(caller)
     const denial = caller === undefined ? this.#checkSecret(head, path) : undefined
@@ -359,8 +398,7 @@ class IpfsProxy implements OpenServer {
 
   /** @returns the refusal for a client without a token; `undefined` if it may call */
   #checkSecret(head: RequestHead, path: string | undefined): Decision | undefined {
-    const { isTokenRequired = this.#settings.isTokenRequired } = this.#tokens.policy()
-    if ((isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head, path)
+    if ((this.#isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head, path)
     if (this.#isSecretMissing(head)) this.#missingSecrets.warn({ reason: secretMissing }, 'a client showed no secret')
     return undefined
   }
@@ -462,13 +500,10 @@ class IpfsProxy implements OpenServer {
   #unreplicatedCommand(path: string | undefined): Decision | undefined {
     const command = path === undefined ? undefined : this.#unreplicated.find(path)
     if (command === undefined) return undefined
-    const { isStrict } = this.#settings
-    this.#metrics?.countUnreplicated(command, isStrict ? 'refused' : 'passed')
-    this.#log.warn({ command, isRefused: isStrict }, 'this command pins on one node only')
-    if (!isStrict) return undefined
+    this.#metrics?.countUnreplicated(command)
     return refuse(
       501,
-      `${command} would pin on one node only: this proxy does not know how to replicate it, and is set to refuse such commands`
+      `${command} would pin on one node only: this proxy does not know how to replicate it, so upgrade flotilla, or send it to Kubo itself`
     )
   }
 }
@@ -484,7 +519,7 @@ function storesContent(target: string): boolean {
   return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(requestPathOf(target) ?? '')
 }
 
-function refuse(status: number, message: string): Decision {
+function refuse(status: number, message: string): FinalDecision {
   return serve(({ response }) => sendText(response, status, `${message}\n`))
 }
 

@@ -193,7 +193,7 @@ export const clientCounters = {
     unit: 'calls',
     help: 'Calls through the IPFS proxy that would pin on one Kubo only, because flotilla does not know their command',
     // Only commands from Kubo's list get here, so there are few values.
-    labels: { command: 'the command, such as pin/new', fate: 'passed or refused' }
+    labels: { command: 'the command, such as pin/new', fate: 'always refused' }
   },
   flotilla_refused_secrets_total: {
     unit: 'calls',
@@ -260,8 +260,8 @@ export class Metrics {
   }
 
   /** A client used a command that the IPFS proxy cannot replicate. */
-  countUnreplicated(command: string, fate: 'passed' | 'refused'): void {
-    this.#unreplicated.inc({ command, fate })
+  countUnreplicated(command: string): void {
+    this.#unreplicated.inc({ command, fate: 'refused' })
   }
 
   /** A client sent a wrong password or token. */

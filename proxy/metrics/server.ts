@@ -33,7 +33,7 @@ export function openMetricsServer(
     basicAuth: null,
     isTokenRequired: false,
     headers: {},
-    cors: { ...defaultCors, allowedOrigins: [] },
+    cors: defaultCors,
     hostNames,
     maxHeaderBytes: 4_096,
     readTimeoutMs: 10_000,

@@ -1,10 +1,12 @@
 /** The routes that follow from the declarations of regular calls in `src/api`. */
+import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
 import { declarations } from '../../src/api/cluster-api.ts'
 import { type CallAccess, methodAndPathOf, type Regular } from '../../src/api/declaration.ts'
 import type { Json } from '../../src/api/json/fields.ts'
 import { type BinaryBody, consistency, type JsonBody, type Param, type QueryParam } from '../../src/api/params.ts'
-import { invalid } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
+import { isOfBrowser } from '../http/host-names.ts'
 import { asksForList, sendFollowed, sendLines } from '../http/reply.ts'
 import { declaredOption } from '../options/kinds.ts'
 import { lazy } from '../options/lazy-schema.ts'
@@ -38,7 +40,7 @@ function routeOf(name: string, declared: CallAccess & Regular): RestRoute {
     ...(yields && { answers: yields, isStream: true }),
     async answer(call, reply) {
       const content = body && (await readBody(body, call.body, inQuery))
-      if (isUncached) reply.header('cache-control', 'no-store')
+      if (isUncached) protectKeys(reply)
       // The compiler has checked the arguments and the result of the declaration against the method.
       const result = Reflect.get(call.api, name).apply(call.api, argumentsOf(declared, call, content))
       const isFollowed = call.options.follow === true && reply.request.method !== 'HEAD' && !asksForList(reply)
@@ -46,6 +48,16 @@ function routeOf(name: string, declared: CallAccess & Regular): RestRoute {
       return returns?.write(value)
     }
   }
+}
+
+/** The dashboard needs no keys, so even a page that looks like it gets none. @throws ClusterError `unauthorized` */
+function protectKeys(reply: FastifyReply): void {
+  if (isOfBrowser(reply.request.raw.headers))
+    throw new ClusterError(
+      { code: 'unauthorized', isKnown: true },
+      'this answer can contain private keys, so no browser gets it: run "flotilla backup create"'
+    )
+  reply.header('cache-control', 'no-store')
 }
 
 function querySchemaOf(params: readonly QueryParam<unknown>[]): z.ZodObject {

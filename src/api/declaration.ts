@@ -60,7 +60,7 @@ interface Route {
   readonly doc: Doc<RouteNotes>
   /** The server refuses unknown, empty and repeated parameters instead of ignoring them. */
   readonly isStrict?: true
-  /** The answer may contain keys, so no cache may store it. */
+  /** The answer may contain keys, so no cache may store it, and no browser gets it. */
   readonly isUncached?: true
   /** The options get the `reader`, so that the call counts towards the limit on concurrent lists. */
   readonly takesReader?: true

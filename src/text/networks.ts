@@ -34,6 +34,13 @@ export function isNetwork(text: string): boolean {
   return named.has(text) || (version !== 0 && Number(bits) <= (version === 4 ? 32 : 128))
 }
 
+/** The IP address in one item of `X-Forwarded-For`, to which some proxies add the port. `undefined` for a word such as `unknown`. */
+export function addressOfHop(hop: string): string | undefined {
+  const text = hop.trim()
+  const address = /^\[(.+)\](?::\d+)?$/.exec(text)?.[1] ?? /^([\d.]+):\d+$/.exec(text)?.[1] ?? text
+  return isIP(address) === 0 ? undefined : address
+}
+
 function familyOf(address: string): 'ipv4' | 'ipv6' {
   return address.includes(':') ? 'ipv6' : 'ipv4'
 }

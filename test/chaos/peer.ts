@@ -261,7 +261,7 @@ export async function makeFolders(
           restapi: { httpListenMultiaddress: [parseMultiaddr('/ip4/0.0.0.0/tcp/9094')] },
           ipfsproxy: { listenMultiaddress: [parseMultiaddr('/ip4/0.0.0.0/tcp/9095')] }
         },
-        flotilla: { store: 'leveldb', logLevel: 'debug' }
+        flotilla: { store: 'leveldb', logLevel: 'debug', trustedNetworks: ['0.0.0.0/0'] }
       },
       { force: false, variables: {} }
     )

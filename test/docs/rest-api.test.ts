@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { fastify } from 'fastify'
 import { Authentication } from '../../proxy/http/auth.ts'
 import { RequestCallers } from '../../proxy/http/callers.ts'
+import { TrustedCallers } from '../../proxy/http/trusted-callers.ts'
 import { addUploads } from '../../proxy/rest/add.ts'
 import { addRoutes } from '../../proxy/rest/routes.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -40,7 +41,12 @@ test('the page has each route, and no other', async () => {
   const app = fastify({ exposeHeadRoutes: false })
   const paths = new Set<string>()
   app.addHook('onRoute', ({ url }) => void paths.add(url))
-  const callers = new RequestCallers({ authentication: new Authentication(null), access: api.access, isTokenRequired: false })
+  const callers = new RequestCallers({
+    authentication: new Authentication(null),
+    access: api.access,
+    isTokenRequired: false,
+    trusted: new TrustedCallers([])
+  })
   addRoutes(app, { api, callers, canTakePins: api.canTakePins })
   addUploads(
     app,

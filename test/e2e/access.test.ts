@@ -20,6 +20,8 @@ import { partsOf, testCluster } from '../support/test-cluster.ts'
 
 type Headers = Readonly<Record<string, string>>
 const browser = { 'user-agent': 'Mozilla/5.0', 'accept-language': 'en', 'accept-encoding': 'gzip, deflate' }
+/** As a reverse proxy on this machine passes it on. `load-balancer.test.ts` has clients that really are elsewhere. */
+const remote = { 'x-forwarded-for': '10.1.2.3' }
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
 /** Derived once from the password: it is valid on every port that has this user. */
 const tokenOfAnn = (await new Authentication({ ann: 'hunter2' }).tokenFor(`Basic ${btoa('ann:hunter2')}`)) ?? ''
@@ -28,6 +30,9 @@ const tokenOfAnn = (await new Authentication({ ann: 'hunter2' }).tokenFor(`Basic
 const clients: Readonly<Record<string, (isReading: boolean) => Headers>> = {
   'a program': () => ({}),
   'a program that uses a host name': () => ({ host: 'peer.example.com' }),
+  'a program on another machine': () => remote,
+  'a program on another machine with a secret of Kubo': () => ({ ...remote, ...bearer('all') }),
+  'a program on another machine with the password of ann': () => ({ ...remote, authorization: `Basic ${btoa('ann:hunter2')}` }),
   'a program with the password of ann': () => ({ authorization: `Basic ${btoa('ann:hunter2')}` }),
   'a program with the token of ann': () => bearer(tokenOfAnn),
   'a program with the secret of ann': () => bearer('ann'),
@@ -88,6 +93,7 @@ test('the page has rows for every port', () => {
 describe('the ports', () => {
   let open: TestKubo
   let withSecrets: TestKubo
+  const allowing = new Map<string, TestKubo>()
   const owned = new AsyncDisposableStack()
   before(async () => {
     // Its gateway would look up the names of hosts.
@@ -99,13 +105,17 @@ describe('the ports', () => {
       config.API = { ...config.API, Authorizations: Object.fromEntries(rules) }
     }
     withSecrets = owned.use(await TestKubo.start({ authorization: 'Bearer peer', configure }))
+    for (const origin of ['*', 'https://ui.example']) {
+      const allow = (config: KuboConfig) => (config.API = { ...config.API, HTTPHeaders: { 'Access-Control-Allow-Origin': [origin] } })
+      allowing.set(origin, owned.use(await TestKubo.start({ configure: allow })))
+    }
   })
   after(() => owned.disposeAsync())
 
   for (const { port, settings, client, reads, changes } of rows) {
     test(`${port}, settings: ${settings}; ${client}: reads ${reads}, changes ${changes}`, async () => {
       const cluster = await testCluster()
-      const kubo = settings.includes('Kubo has') ? withSecrets : open
+      const kubo = settings.includes('Kubo has') ? withSecrets : (allowing.get(/Kubo allows `(.+)`/.exec(settings)?.[1] ?? '') ?? open)
       const ports = { 9094: 0, 9095: 0, 9097: 0, 9098: 0, 8888: 0 }
       ;[ports[9094], ports[9095], ports[9097]] = await freePorts()
       ;[ports[9098], ports[8888]] = await freePorts()

@@ -80,7 +80,7 @@ for (const consensus of isLongRun ? (['crdt', 'raft'] as const) : (['raft'] as c
           continue
         }
         if (script.startsWith('flotilla state export')) {
-          assert.match(await run(third, 'flotilla config ls'), /^cluster\.disable_repinning +false +cluster$/m)
+          assert.match(await run(third, 'flotilla config ls'), /^cluster\.disable_repinning +false +default$/m)
           // Changes made between the migration and its reversal.
           const listed = await run(second, 'ipfs-cluster-ctl pin ls')
           for (const [cid, name] of [

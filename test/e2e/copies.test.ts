@@ -102,8 +102,11 @@ describe('copies', () => {
   })
 })
 
-test('if ipfs-cluster has switched repinning off, health says so', async () => {
-  const cluster = await testCluster({ peers: 3, files: Array(3).fill({ cluster: { disable_repinning: true } }) })
+test('if the operator has switched repinning off, health says so', async () => {
+  const cluster = await testCluster({
+    peers: 3,
+    files: Array(3).fill({ cluster: { disable_repinning: true }, flotilla: { config_format: 3 } })
+  })
   await cluster.pin(inline('stays'), { replicationMin: 3, replicationMax: 3 })
   await cluster.settled()
   await cluster.member(2).stop()

@@ -88,9 +88,10 @@ describe('a page of another origin', { skip }, () => {
     await until('the log says it', () => daemon.log.includes(`add \\"${originOf(pages[0])}\\" to api.restapi.cors_allowed_origins`))
   })
 
-  test('reads, as the configuration allows it', async () => {
+  test('reads nothing, although the configuration has the * of ipfs-cluster', async () => {
     await page.goTo(originOf(pages[0]))
-    assert.match(await page.evaluate<string>(`fetch('${rest}/id').then(answer => answer.text())`), /"peername"/)
+    for (const path of ['/id', '/backup/state?keys=true'])
+      assert.match(await page.evaluate<string>(`fetch('${rest}${path}').then(answer => answer.text())`), /may not read anything here/)
   })
 
   test('that the configuration names pins and unpins, with and without a question before', async () => {
@@ -99,6 +100,7 @@ describe('a page of another origin', { skip }, () => {
       page.evaluate<number>(`fetch('${rest}${path}', ${init}).then(async answer => { await answer.text(); return answer.status })`)
     assert.equal(await status(`/pins/${testCid(20)}`, `{ method: 'POST' }`), 200)
     assert.deepEqual(await pinned(), [testCid(20)])
+    assert.equal(await status('/backup/state?keys=true', '{}'), 403)
     assert.equal(await status(`/pins/${testCid(20)}`, `{ method: 'DELETE', credentials: 'include' }`), 200)
     assert.deepEqual(await pinned(), [])
   })

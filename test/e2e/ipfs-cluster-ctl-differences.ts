@@ -27,13 +27,6 @@ export const differences: readonly (Difference & { readonly of: Of })[] = [
   { of: 'ctl', row: 'More fields', call: /^--enc=json/, here: /\.ipfs_peer_addresses\[\]/ },
   { of: 'requests', row: 'More fields', call: any, here: /^x-accel-buffering: |\.(version \d|links\.|progress\.|ipfs_peer_addresses\[\])/ },
   { of: 'requests', row: 'More fields', call: /^GET \/(id|peers)\b/, here: /^\.services\./ },
-  {
-    of: 'requests',
-    row: 'More fields',
-    call: /^GET \/id origin: /,
-    go: /^access-control-expose-headers: Content-Type, X-Stream-Output, X-Chunked-Output, X-Content-Length$/,
-    here: /^access-control-expose-headers: Content-Type, X-Stream-Output, X-Chunked-Output, X-Content-Length, x-flotilla-/
-  },
   { of: 'clients', row: 'More fields', call: any, here: /\.(services\.|version \d|links\.|progress\.|ipfs_peer_addresses\[\])/ },
 
   { of: 'ctl', row: 'Failures', call: any, go: /Code: 500|^ {2}Message: /, here: /Code: (400|409)|^ {2}Message: / },
@@ -61,7 +54,7 @@ export const differences: readonly (Difference & { readonly of: Of })[] = [
 
   { of: 'ctl', row: 'Traffic', call: /^health bandwidth/, go: / In: /, here: /^$/ },
 
-  { of: 'requests', row: 'Web pages', call: /^DELETE .* origin: /, go: any, here: any },
+  { of: 'requests', row: 'Web pages', call: /^(GET|DELETE) .* origin: /, go: any, here: any },
   { of: 'requests', row: 'Web pages', call: /\(peer-1\)$/, here: /^(vary|access-control-.*):/ },
 
   {

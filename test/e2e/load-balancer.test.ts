@@ -49,6 +49,12 @@ test('uploads go on while a peer is killed or cut off, and reads without a major
     'all vote and have reported',
     async () => (await client.overview()).peers.filter(one => one.isVoter && one.freeBytes).length === 3
   )
+  // No login has been set up yet, so only the members' own machines may call.
+  const curl = (machine: Machine, ...words: string[]) => runOn(machine, ['curl', '--silent', '--noproxy', '*', ...words])
+  for (const call of [['192.0.2.1:9094/id'], ['-XPOST', '192.0.2.1:9095/api/v0/id'], ['-u', 'any:thing', '192.0.2.1:9095/debug/vars']]) {
+    assert.match(String(await curl(application, ...call)), /other machines need a token/)
+    assert.match(String(await curl(a, ...call)), /"(id|ID|cmdline)"/)
+  }
   const token = (await client.addToken('admin', { may: 'administer' })).token.reveal()
   const ofApplication = (await client.addToken('application', { may: 'pin' })).token.reveal()
   await client.changeConfig({ set: { require_token: 'true', replication_factor_min: '2', replication_factor_max: '-1' } })

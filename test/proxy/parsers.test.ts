@@ -64,7 +64,11 @@ const kuboReaders: Readonly<Record<string, Reader>> = {
 const restReaders: Readonly<Record<string, Reader>> = {
   'a password': text => auth.refusal(`Basic ${text}`),
   'a token': text => auth.refusal(`Bearer eyJhbGciOiJIUzI1NiJ9.${text}.a`),
-  'an origin': text => foreignRefusal({ method: 'POST', headers: { origin: text } } as unknown as IncomingMessage, defaultCors),
+  'an origin': text =>
+    foreignRefusal({ method: 'POST', headers: { origin: text } } as unknown as IncomingMessage, defaultCors, {
+      section: null,
+      hasToken: false
+    }),
   'a CID': tryCid,
   'a CID in base 58': text => tryCid(`z${text}`),
   'a CID of version 0': text => tryCid(`Qm${text}`),

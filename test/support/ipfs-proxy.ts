@@ -122,10 +122,10 @@ export const proxySettings: Omit<IpfsProxySettings, 'node'> = {
   pinTimeoutMs: 120_000,
   profileFile: undefined,
   sums: 'all',
-  isStrict: false,
   hostNames: [],
   access: [],
-  isTokenRequired: false
+  isTokenRequired: false,
+  trustedNetworks: []
 }
 
 export async function openTestIpfsProxy(

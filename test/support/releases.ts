@@ -46,14 +46,17 @@ export async function releasedProgram(commit: string): Promise<string> {
   return join(cached, 'cli/bin.js')
 }
 
-/** Takes what came with 0.7.0 out of a new `service.json`, if `command` runs an earlier release: that would refuse the file. */
+/** Takes what came later out of a new `service.json`, if `command` runs an earlier release: that would refuse the file. */
 export async function fitConfigTo(command: readonly string[], folder: string): Promise<void> {
   const program = command.find(word => word.includes('bundled-releases'))
-  if (program === undefined || program.includes(releases['0.7.0'])) return
+  if (program === undefined) return
   const file = join(folder, 'service.json')
   const config = JSON.parse(await readFile(file, 'utf8'))
-  delete config.flotilla.read_from_holders
-  delete config.flotilla.config_format
-  if (config.flotilla.repin_pins_at_once === 'auto') delete config.flotilla.repin_pins_at_once
+  if (program.includes(releases['0.7.0']) || program.includes(releases['0.8.0'])) config.flotilla.config_format = 2
+  else {
+    delete config.flotilla.read_from_holders
+    delete config.flotilla.config_format
+    if (config.flotilla.repin_pins_at_once === 'auto') delete config.flotilla.repin_pins_at_once
+  }
   await writeFile(file, JSON.stringify(config))
 }

@@ -62,7 +62,7 @@ function tagNotes({ answering, reportOf }: HealthView, spreadOver: readonly stri
   })
 }
 
-/** Only the leader's setting has an effect. A `service.json` of ipfs-cluster has it by default. */
+/** Only the leader's setting has an effect. */
 function repinningNotes({ peers, consensus, leaderReport }: HealthView): readonly string[] {
   if (peers.length === 1 || leaderReport?.restoring?.delayMs !== null) return []
   const leader = peers.filter(({ id }) => id === consensus.leader)

@@ -120,6 +120,15 @@ export class Gate {
     return access
   }
 
+  /**
+   * What Kubo answers a client that has no secret.
+   * @param client.isPage whether that client is a page whose origin nobody has named
+   * @throws ClusterError as {@link check}
+   */
+  checkStranger({ isPage }: { readonly isPage: boolean }, ports: Ports): Promise<Access> {
+    return this.check('pin/ls', isPage ? ['Origin', 'https://unnamed.invalid'] : [], ports)
+  }
+
   async #ask(command: string, sent: readonly string[], ports: Ports): Promise<Access> {
     try {
       const asKuboSees = sent.map((text, at) => (sent[at - 1] === 'Origin' || sent[at - 1] === 'Referer' ? forKubo(text, ports) : text))
@@ -190,8 +199,8 @@ const forbidden: Access['refusal'] = {
   body: Buffer.from('403 - Forbidden\n')
 }
 
-/** Kubo's default rules for browsers, used while Kubo does not answer. A stricter answer than Kubo's is safer than letting any page pin. */
-function isForeign(sent: readonly string[], { proxy, kubo }: Ports): boolean {
+/** Whether Kubo's default rules for browsers refuse these headers. They also apply while Kubo does not answer. */
+export function isForeign(sent: readonly string[], { proxy, kubo }: Ports): boolean {
   const origin = headerOf(sent, 'origin')
   const referer = headerOf(sent, 'referer')
   const agent = headerOf(sent, 'user-agent') ?? ''

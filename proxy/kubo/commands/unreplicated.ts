@@ -1,6 +1,6 @@
 /**
  * Finds commands that pin and that the proxy cannot replicate, by comparing Kubo's own list of commands with the table. Their pins would be on one node
- * only. The log says so, and strict mode refuses them.
+ * only. The log says so, and the proxy refuses them.
  */
 
 import { messageOf } from '../../../src/errors.ts'

@@ -16,6 +16,11 @@ export type Decision =
 
 export type FinalDecision = Pass | { readonly kind: 'serve'; readonly serve: Serve }
 
+/** Runs the lookup of a decision that has one. */
+export async function finalDecision(decision: Decision, signal: AbortSignal): Promise<FinalDecision> {
+  return decision.kind === 'look up' ? await decision.decide(signal) : decision
+}
+
 export interface Pass {
   readonly kind: 'pass'
   /** As Kubo gets it. */

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../src/errors.ts'
 import { AbortScope } from '../../../src/runtime/lifetime.ts'
 import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
-import type { Decision, FinalDecision } from '../http/connection.ts'
+import { type Decision, type FinalDecision, finalDecision } from '../http/connection.ts'
 import type { RequestHead } from '../http/head.ts'
 import type { Outcome, PassPermit } from '../http/pass-through.ts'
 import type { Upstream } from '../http/upstream.ts'
@@ -40,7 +40,7 @@ async function store(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): P
     const lease = held.use(await leases.lease(storing === 'changes mfs' ? 'mfs' : 'unpinned', { prefix, signal: waiting.signal }))
     const answer = held.use(new StoredByAnswer(lease, storing))
     await fetchLinkedUpload(leases, call, waiting.signal)
-    const decision = await finalDecision(call, signal)
+    const decision = await finalDecision(call.decide(), signal)
     if (decision.kind === 'serve') return decision
     const own = held.use(decision.permit)
     const ended = held.use(new AbortScope([own?.signal, lease.signal]))
@@ -59,7 +59,7 @@ async function store(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): P
 }
 
 async function showMfs(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): Promise<FinalDecision> {
-  const decision = await finalDecision(call, signal)
+  const decision = await finalDecision(call.decide(), signal)
   const isOutsideMfs = contentReadOf(call.head, call.path)?.paths[0]?.startsWith('/ipfs/') ?? false
   if (decision.kind === 'serve' || isOutsideMfs) return decision
   const { permit: own } = decision
@@ -71,11 +71,6 @@ async function showMfs(leases: LeaseApi, call: LeasedCall, signal: AbortSignal):
     [Symbol.dispose]: () => own?.[Symbol.dispose]()
   }
   return { ...decision, permit }
-}
-
-async function finalDecision({ decide }: LeasedCall, signal: AbortSignal): Promise<FinalDecision> {
-  const decision = decide()
-  return decision.kind === 'look up' ? await decision.decide(signal) : decision
 }
 
 /** `files/cp` fetches only the root of its source. That is enough with one Kubo, which has all that its client has uploaded. */

@@ -68,9 +68,9 @@ const keys = configKeys.filter(
 )
 
 /** The status and the body of an answer, with the headers that a page would send. */
-function ask(url: string, { method = 'GET', user = 'a:b' } = {}): Promise<{ status: number; body: string }> {
+function ask(url: string, { method = 'GET', user = 'a:b', origin = 'https://a' } = {}): Promise<{ status: number; body: string }> {
   return new Promise((resolve, reject) => {
-    const headers = { authorization: `Basic ${Buffer.from(user).toString('base64')}`, origin: 'https://a' }
+    const headers = { authorization: `Basic ${Buffer.from(user).toString('base64')}`, origin }
     const call = request(url, { method, headers, agent: false }, answer => {
       let body = ''
       answer.on('data', chunk => (body += chunk))
@@ -92,7 +92,7 @@ async function fault(config: ReturnType<typeof parseConfig>['config'], api: Test
     const calls = [
       ...servers.rest.flatMap(address => [['/id', address, login] as const, ['/allocations', address, login] as const]),
       ...servers.pinning.map(address => ['/pins', address, {}] as const),
-      ...servers.kubo.map(address => ['/api/v0/version', address, { method: 'POST' }] as const)
+      ...servers.kubo.map(address => ['/api/v0/version', address, { method: 'POST', origin: urlOf(socketAddressOf(address)) }] as const)
     ]
     const answers = await Promise.all(calls.map(([path, address, how]) => ask(`${urlOf(socketAddressOf(address))}${path}`, how)))
     for (const { status, body } of answers) {
@@ -110,8 +110,8 @@ test('the servers answer with every value that they accept', async () => {
   const api = await testCluster()
   await api.pin(testCid(1), {})
   const servers = {
-    restapi: { http_listen_multiaddress: anywhere },
-    pinsvcapi: { http_listen_multiaddress: anywhere },
+    restapi: { http_listen_multiaddress: anywhere, cors_allowed_origins: ['https://a'] },
+    pinsvcapi: { http_listen_multiaddress: anywhere, cors_allowed_origins: ['https://a'] },
     ipfsproxy: { listen_multiaddress: anywhere }
   }
   const wrong: string[] = []

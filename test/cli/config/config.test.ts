@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
-import { configKeys } from '../../../cli/config/config.ts'
+import { configKeys, isPinnedOnly } from '../../../cli/config/config.ts'
 import type { Variables } from '../../../cli/config/environment.ts'
 import { refused, unusedKeys } from '../../../cli/config/foreign.ts'
 import { parseConfig, whyIgnored } from '../../../cli/config/parse.ts'
@@ -343,6 +343,28 @@ suite('a mistake is one sentence with the key, what was found and what is expect
   })
 })
 
+suite('a service.json that flotilla 0.8.0 has written', () => {
+  const flotilla = { config_format: 2, close_timeout: '3s', strict_pinning: false }
+  const everywhere = { http_listen_multiaddress: '/ip4/0.0.0.0/tcp/9098' }
+
+  test('loads with its deleted key, and a missing key has the safe default', () => {
+    const { config, ignored } = load({ flotilla })
+    assert.deepEqual([ignored, config.flotilla.readFromHolders, config.api.restapi?.corsAllowedOrigins], [[], true, []])
+  })
+
+  test('has a public gateway serve only pinned content, unless the operator has chosen otherwise', () => {
+    const outcome = (gateway: object, own: object = flotilla, variables?: Variables) => {
+      const { config, doubts } = load({ api: { gateway: { pinned_only: false, ...gateway } }, flotilla: own }, variables)
+      return [isPinnedOnly(config.api.gateway), doubts.length]
+    }
+    for (const gateway of [everywhere, { public_url: 'https://example.net' }]) assert.deepEqual(outcome(gateway), [true, 1])
+    for (const gateway of [{}, { ...everywhere, basic_auth_credentials: { ann: 'hunter2' } }])
+      assert.deepEqual(outcome(gateway), [false, 0])
+    for (const own of [{ ...flotilla, config_format: 3 }, {}]) assert.deepEqual(outcome(everywhere, own), [false, 0])
+    assert.deepEqual(outcome(everywhere, flotilla, { CLUSTER_GATEWAY_PINNEDONLY: 'false' }), [false, 0])
+  })
+})
+
 suite('a service.json of ipfs-cluster', () => {
   const generated = () => JSON.parse(readFileSync(resolve(import.meta.dirname, '../../support/go-service.json'), 'utf8'))
 
@@ -351,15 +373,28 @@ suite('a service.json of ipfs-cluster', () => {
     const { config: own } = load({})
     assert.equal(config.cluster.peername, 'go-peer')
     assert.equal(Buffer.from(config.cluster.secret?.reveal() ?? []).toString('hex'), secret)
-    // Its operators are used to lost copies that do not come back by themselves.
-    assert.equal(config.cluster.disableRepinning, true)
-    const { peername, secret: _own, listenMultiaddress, disableRepinning } = own.cluster
-    assert.deepEqual({ ...config, cluster: { ...config.cluster, peername, secret: null, listenMultiaddress, disableRepinning } }, own)
+    const { peername, listenMultiaddress } = own.cluster
+    const [restapi, pinsvcapi] = [config.api.restapi, config.api.pinsvcapi].map(api => ({ ...api, corsAllowedOrigins: [] }))
+    const cluster = { ...config.cluster, peername, secret: null, listenMultiaddress }
+    assert.deepEqual({ ...config, cluster, api: { ...config.api, restapi, pinsvcapi } }, own)
     // An address over QUIC stands beside that over TCP, and is nothing to stop for.
     assert.deepEqual(config.cluster.listenMultiaddress, ['/ip4/0.0.0.0/tcp/9096', '/ip4/0.0.0.0/udp/9096/quic'])
   })
 
-  test('as its init writes it, warns of nothing', () => {
+  test('does not turn repairs off, whatever format it is given, and says so; a choice for flotilla does', () => {
+    for (const file of [generated(), { ...generated(), flotilla: { config_format: 3 } }, { cluster: { disable_repinning: true } }]) {
+      const { config, doubts } = load(file)
+      assert.equal(config.cluster.disableRepinning, false)
+      assert.match(doubts.join(), /disable_repinning is true, .* run "flotilla config set disable_repinning=true"$/)
+    }
+    const chosen = [
+      load(generated(), { CLUSTER_DISABLEREPINNING: 'true' }),
+      load({ cluster: { disable_repinning: true }, flotilla: { config_format: 2 } })
+    ]
+    for (const { config, doubts } of chosen) assert.deepEqual([config.cluster.disableRepinning, doubts], [true, []])
+  })
+
+  test('as its init writes it, has no key without effect that is worth a warning', () => {
     assert.deepEqual(load(generated()).ignored, [])
   })
 

@@ -41,7 +41,8 @@ function otherTextOf({ row }: ConfigKey): string {
     ...(/^one of (.*)$/.exec(kind.expected)?.[1]?.split(', ') ?? []),
     'https://a/',
     '192.0.2.0/24',
-    'anything'
+    'anything',
+    'true'
   ]
   const text = texts.find(text => {
     const value = kind.fromText(text)

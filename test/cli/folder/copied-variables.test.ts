@@ -70,3 +70,11 @@ test('a file that was written by hand is left as it is', async () => {
   await volume.start(first)
   assert.equal(await volume.text(), text)
 })
+
+test('the pinned_only that an earlier init wrote does not keep the gateway open', async () => {
+  const file = JSON.parse(formatConfig(changesFromVariables(first)))
+  file.api.gateway.pinned_only = false
+  await using volume = await oldVolume(JSON.stringify(file))
+  await volume.start(first)
+  assert.equal((await volume.start({ CLUSTER_SECRET })).api.gateway, null)
+})

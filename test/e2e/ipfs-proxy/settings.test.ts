@@ -50,7 +50,7 @@ async function guardedKubo(): Promise<{ kubo: ScriptedKubo; unauthorized: string
   return { kubo, unauthorized }
 }
 
-test('strict mode, secrets, what Kubo wants to see, sums and metrics come from the file', { timeout: 60_000 }, async () => {
+test('secrets, what Kubo wants to see, sums and metrics come from the file', { timeout: 60_000 }, async () => {
   const { kubo, unauthorized } = await guardedKubo()
   await using _kubo = kubo
   const [port] = await freePorts()
@@ -59,7 +59,7 @@ test('strict mode, secrets, what Kubo wants to see, sums and metrics come from t
     all: { secret: 'basic:ann:hunter2', paths: ['/'] }
   }
   await using daemon = await TestDaemon.start(kubo.api, {
-    flotilla: { strictPinning: true, repositorySums: 'local', doorAccess: new Secret(rules), kuboAuthorization: new Secret(kuboSecret) },
+    flotilla: { repositorySums: 'local', doorAccess: new Secret(rules), kuboAuthorization: new Secret(kuboSecret) },
     observations: { metrics: { enableStats: true, prometheusEndpoint: parseMultiaddr(`/ip4/127.0.0.1/tcp/${port}`) } }
   })
   const proxy = { url: `http://127.0.0.1:${daemon.port}` }

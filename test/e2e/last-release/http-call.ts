@@ -19,7 +19,7 @@ const routeHeaders: Readonly<Record<Route, readonly string[]>> = {
   // This is what `http.request` of Node.js sends with `agent: false`.
   'without keep-alive': ['Connection', 'close'],
   'through nginx': ['Connection', 'close', ...userAgent],
-  'through a load balancer': [...userAgent, 'X-Forwarded-For', '192.0.2.7', 'X-Forwarded-Proto', 'https', 'Connection', 'keep-alive']
+  'through a load balancer': [...userAgent, 'X-Forwarded-For', '127.0.0.7', 'X-Forwarded-Proto', 'https', 'Connection', 'keep-alive']
 }
 const comparedHeaders = ['content-type', 'x-chunked-output', 'x-stream-output', 'x-flotilla-missing', 'www-authenticate']
 const boundary = 'boundary-of-the-script'

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { mock, suite, test } from 'node:test'
 import { SignJWT } from 'jose'
+import { defaultCors } from '../../../proxy/http/cors.ts'
 import { testCid } from '../../support/cids.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
@@ -116,8 +117,11 @@ suite('tokens', () => {
 })
 
 test('a page of an allowed origin can read that it has to show a password', async () => {
-  await using server = await openTestServer(await testCluster(), { basicAuth: users })
+  await using server = await openTestServer(await testCluster(), { basicAuth: users, cors: { ...defaultCors, allowedOrigins: ['*'] } })
   const { status, headers } = await ask(`${server.url}/id`, undefined, 'GET', { origin: 'http://example.com' })
   assert.deepEqual([status, headers.get('access-control-allow-origin')], [401, '*'])
   assert.match(headers.get('www-authenticate') ?? '', /^Bearer .*, Basic /)
+  // The browser would add a password that it remembers, for any page.
+  const statusWith = async (login: string) => (await ask(`${server.url}/id`, login, 'GET', { origin: 'http://example.com' })).status
+  assert.deepEqual([await statusWith(basic('ann:hunter2')), await statusWith(`Bearer ${await signed('ann', 'hunter2')}`)], [403, 200])
 })

@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { allowOrigin, type CorsSettings, defaultCors, foreignRefusal } from '../../../proxy/http/cors.ts'
 import fc from '../../support/fast-check.ts'
 
-const refusalOf = (method: string, headers: Record<string, string>, cors: Partial<CorsSettings> = {}) =>
-  foreignRefusal({ method, headers } as unknown as IncomingMessage, { ...defaultCors, ...cors })
+const refusalOf = (method: string, headers: Record<string, string>, cors: Partial<CorsSettings> = {}, hasToken = false) =>
+  foreignRefusal({ method, headers } as unknown as IncomingMessage, { ...defaultCors, ...cors }, { section: 'api.restapi', hasToken })
 
 /** The origin to which the answer's headers open it. */
 function permitted(method: string, headers: Record<string, string>, cors: CorsSettings): string | undefined {
@@ -24,7 +24,22 @@ test('a page changes something only if its origin and the method are named, and 
   assert.match(refusalOf('POST', { origin }, { allowedMethods: ['GET', 'POST'] }) ?? '', /add "https:\/\/ui.example" to \S+_origins$/)
   assert.match(refusalOf('DELETE', { origin }, { allowedOrigins: [origin] }) ?? '', /add "DELETE" to \S+_methods$/)
   assert.equal(refusalOf('POST', { origin }, { allowedOrigins: ['*', 'HTTPS://ui.example'], allowedMethods: ['POST'] }), undefined)
-  assert.equal(refusalOf('GET', { origin }), undefined)
+})
+
+test('a pattern that any page can match lets only those read that send a token', () => {
+  for (const [origin, pattern] of [
+    ['https://ui.example', '*'],
+    ['https://ui.example', 'https://*'],
+    ['null', '*'],
+    ['null', 'null']
+  ] as const) {
+    const cors = { allowedOrigins: [pattern], allowedMethods: ['GET', 'POST'] }
+    for (const method of ['GET', 'HEAD']) assert.match(refusalOf(method, { origin }, cors) ?? '', /may not read/, pattern)
+    assert.equal(refusalOf('GET', { origin }, cors, true), undefined)
+    assert.match(refusalOf('POST', { origin }, cors, true) ?? '', /may not change/)
+  }
+  const image = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' }
+  assert.match(refusalOf('GET', image, { allowedOrigins: ['*'] }) ?? '', /may not read/)
 })
 
 test('one * within an origin stands for any text, and permits changes only if the domain is named', () => {
@@ -44,7 +59,6 @@ test('one * within an origin stands for any text, and permits changes only if th
   for (const pattern of ['https://*', 'https://*.com', 'https://*example.com', 'https://ui.*', '*://ui.example.com.*']) {
     assert.ok(!may('POST', 'https://ui.example.com', pattern), pattern)
   }
-  assert.ok(may('GET', 'https://ui.example.com', 'https://*'))
 })
 
 test('a page that does not say its origin is of another one, and cannot be named', () => {

@@ -26,9 +26,7 @@ test('metrics are read at scrape time, and calls are counted', async () => {
   await cluster.settled()
   await until('the space is estimated', async () => (await cluster.overview()).capacity?.fitBytes)
   changeOverview(cluster, {}, [{ freeBytes: 12_345_678_901 }])
-  metrics.countUnreplicated('pin/future', 'passed')
-  metrics.countUnreplicated('pin/future', 'passed')
-  metrics.countUnreplicated('pin/future', 'refused')
+  metrics.countUnreplicated('pin/future')
   const received = await lines()
   assert.ok(received.includes('ipfscluster_pins 1'))
   assert.ok(received.includes('ipfscluster_pins_pinning 1'))
@@ -38,7 +36,6 @@ test('metrics are read at scrape time, and calls are counted', async () => {
     received.filter(line => /^flotilla_(kubo_\w+_bytes|capacity)/.test(line)),
     ['flotilla_kubo_used_bytes 1000', 'flotilla_kubo_total_bytes 100000000000', 'flotilla_capacity_fit_bytes 98999999000']
   )
-  assert.ok(received.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="passed"} 2'))
   assert.ok(received.includes('flotilla_unreplicated_pinning_calls_total{command="pin/future",fate="refused"} 1'))
 })
 

@@ -498,8 +498,13 @@ suite('authentication', () => {
 suite('other origins', () => {
   const preflight = { Origin: 'http://a.example', 'Access-Control-Request-Method': 'GET', 'Access-Control-Request-Headers': 'content-type' }
 
-  test('may read by default, and not write', async () => {
-    await using server = await openTestServer(await testCluster(), { basicAuth: null, headers: { 'X-Extra': ['a', 'b'] } })
+  test('that only * allows may read with a token, and not write', async () => {
+    const cluster = await testCluster()
+    const token = (await cluster.addToken('page', { may: 'administer' })).token.reveal()
+    await using server = await openTestServer(cluster, {
+      cors: { ...defaultCors, allowedOrigins: ['*'] },
+      headers: { 'X-Extra': ['a', 'b'] }
+    })
     const allowed = await fetch(`${server.url}/id`, { method: 'OPTIONS', headers: preflight })
     assert.equal(allowed.status, 204)
     assert.equal(allowed.headers.get('access-control-allow-origin'), '*')
@@ -509,13 +514,25 @@ suite('other origins', () => {
       headers: { ...preflight, 'Access-Control-Request-Method': 'POST' }
     })
     assert.deepEqual([refused.status, refused.headers.get('access-control-allow-origin')], [204, null])
-    const read = await fetch(`${server.url}/id`, { headers: { Origin: 'http://a.example' } })
+    const ask = (Authorization: string) => fetch(`${server.url}/id`, { headers: { Origin: 'http://a.example', Authorization } })
+    // A browser repeats a password by itself, and this port has none that it could check.
+    for (const login of ['', 'Bearer anything', `Basic ${btoa(`any:${token}`)}`]) assert.equal((await ask(login)).status, 403)
+    const read = await ask(`Bearer ${token}`)
+    assert.equal(read.status, 200)
     assert.equal(read.headers.get('access-control-allow-origin'), '*')
     assert.equal(read.headers.get('vary'), 'Origin')
     assert.equal(read.headers.get('x-extra'), 'a, b')
     const write = await fetch(`${server.url}/pins/${cid}`, { method: 'POST', headers: { Origin: 'http://a.example' } })
     assert.deepEqual([write.status, write.headers.get('access-control-allow-origin')], [403, null])
     assert.match((await bodyOf(write)).message, /add "http:\/\/a.example" to api.restapi.cors_allowed_origins/)
+  })
+
+  test('get no private keys, even if they are named, and neither does a page that looks like the dashboard', async () => {
+    await using server = await openTestServer(await testCluster(), { cors: { ...defaultCors, allowedOrigins: ['http://a.example'] } })
+    const ask = (header: string) => rawAnswer(server.url, `GET /backup/state?keys=true HTTP/1.1\r\nHost: x\r\n${header}\r\n`)
+    for (const header of ['Origin: http://a.example', 'Sec-Fetch-Site: same-origin', 'Accept-Language: en'])
+      assert.match(await ask(header), /^HTTP\/1.1 403 .*no browser gets it/s, header)
+    assert.match(await ask('User-Agent: curl'), /^HTTP\/1.1 200 /)
   })
 
   test('that write are refused before their body is read, and the log does not grow with them', async () => {

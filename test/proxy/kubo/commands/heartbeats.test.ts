@@ -10,7 +10,7 @@ import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const [first, second] = [testCid(1), testCid(2)]
-const headers = { 'x-forwarded-for': '192.0.2.1' }
+const headers = { 'x-forwarded-for': '127.0.0.1' }
 
 /** A proxy with a heartbeat every 40 ms. The pins in `fetched` wait, and report that many blocks. */
 async function openWorld(scripts: Parameters<typeof ScriptedKubo.start>[0] = {}) {

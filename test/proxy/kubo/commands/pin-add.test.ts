@@ -298,7 +298,7 @@ test('behind a reverse proxy a waiting pin sends heartbeats, and its failure nee
   await using kubo = await ScriptedKubo.start({ 'block/stat': says({ Size: 1 }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo, { pinTimeoutMs: 20 })
   cluster.hold(cid)
-  const [headers, path] = [{ 'x-forwarded-for': '192.0.2.1' }, `pin/add?arg=${cid}`]
+  const [headers, path] = [{ 'x-forwarded-for': '127.0.0.1' }, `pin/add?arg=${cid}`]
   assert.equal((await call(proxy, `${path}&timeout=300ms`)).status, 500, 'a direct client gets none')
   await assert.rejects(call(proxy, `${path}&timeout=1500ms`, { headers }), /terminated/)
   await until('the failed pin is taken back', async () => !(await cluster.pinset()).has(cid))

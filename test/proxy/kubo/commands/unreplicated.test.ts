@@ -46,24 +46,14 @@ test('until Kubo has listed its commands, unknown commands under pin/ count as u
   await watching
 })
 
-test('what pins on one node only passes with a warning, or is refused, and is counted either way', async () => {
-  for (const isStrict of [false, true]) {
-    await using kubo = await ScriptedKubo.start({ commands: says(future), 'pin/future': says({ Pins: ['x'] }) })
-    const counted: string[] = []
-    const metrics = {
-      countRefusedSecret: () => {},
-      countUnreplicated: (command: string, fate: string) => counted.push(`${command} ${fate}`)
-    }
-    await using proxy = await openTestIpfsProxy(await testCluster(), kubo, { isStrict }, metrics)
-    await until('the commands are learnt', () => proxy.logged.some(line => line.includes('kubo has commands that pin on one node only')))
-    const { status, text } = await call(proxy, 'pin/future?arg=x&api-auth=secret')
-    assert.deepEqual(counted, [`pin/future ${isStrict ? 'refused' : 'passed'}`])
-    assert.deepEqual(
-      [status, text],
-      isStrict
-        ? [501, 'pin/future would pin on one node only: this proxy does not know how to replicate it, and is set to refuse such commands\n']
-        : [200, '{"Pins":["x"]}\n']
-    )
-    assert.doesNotMatch(proxy.logged.join(''), /secret/)
-  }
+test('what would pin on one node only is refused and counted', async () => {
+  await using kubo = await ScriptedKubo.start({ commands: says(future), 'pin/future': says({ Pins: ['x'] }) })
+  const counted: string[] = []
+  const metrics = { countRefusedSecret: () => {}, countUnreplicated: (command: string) => counted.push(command) }
+  await using proxy = await openTestIpfsProxy(await testCluster(), kubo, {}, metrics)
+  await until('the commands are learnt', () => proxy.logged.some(line => line.includes('kubo has commands that pin on one node only')))
+  const { status, text } = await call(proxy, 'pin/future?arg=x&api-auth=secret')
+  assert.deepEqual([status, counted], [501, ['pin/future']])
+  assert.match(text, /^pin\/future would pin on one node only: .* send it to Kubo itself\n$/)
+  assert.doesNotMatch(proxy.logged.join(''), /secret/)
 })
