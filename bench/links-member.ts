@@ -137,6 +137,7 @@ export class Member implements AsyncDisposable {
       CLUSTER_SECRET: '07'.repeat(32),
       CLUSTER_PEERNAME: `member-${this.host.number}`,
       CLUSTER_MDNSINTERVAL: '0s',
+      CLUSTER_FLOTILLA_TRUSTEDNETWORKS: '0.0.0.0/0',
       CLUSTER_LISTENMULTIADDRESS: `/ip4/${this.host.address}/tcp/9096`,
       CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: '/ip4/0.0.0.0/tcp/9094',
       CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: '/ip4/0.0.0.0/tcp/9095'

@@ -447,7 +447,7 @@ export const rows = {
       'pin_wait',
       choice('committed', 'min', 'available', 'all'),
       'min',
-      'When a pin through the IPFS proxy returns: when the change is agreed, when the minimum number of copies is complete, when every available holder has its copy, or when all have. "available" also applies to deploys, and to "--wait" and the REST API without a level.'
+      'When a pin through the IPFS proxy returns: when the change is agreed, when the minimum number of copies is complete, when every available holder has its copy, or when all have. Uploads wait at least for the minimum. "available" also applies to deploys, and to "--wait" and the REST API without a level.'
     ),
     keepTrying: row(
       'keep_trying',

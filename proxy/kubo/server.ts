@@ -7,6 +7,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Access, Caller, ClusterApi } from '../../src/api/cluster-api.ts'
+import type { ReturnLevel } from '../../src/api/copy-levels.ts'
 import { tokenIn } from '../../src/api/customers.ts'
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
@@ -31,7 +32,6 @@ import { readable, tokenRefusal } from './access/token-rights.ts'
 import { hasRequiredArguments } from './commands/arguments.ts'
 import { sendFailure, sendText } from './commands/command-answer.ts'
 import { CommandRunner } from './commands/command-runner.ts'
-import type { ProxyWaitLevel } from './commands/context.ts'
 import { type NameDirectory, OwnNameMatcher } from './commands/own-names.ts'
 import { type CommandCall, commandIn, readAnyCall, readCall, readNameCall, readUpload, unreadableCall } from './commands/read-call.ts'
 import { UnreplicatedCommands } from './commands/unreplicated.ts'
@@ -57,7 +57,7 @@ export interface IpfsProxySettings {
   /** Kubo's API: a multiaddress or a URL. */
   readonly node: string
   /** How far a pin must have replicated before its call returns. A call can override it by the header `X-Flotilla-Wait` or the option `flotilla-wait`. */
-  readonly waitFor: ProxyWaitLevel
+  readonly waitFor: ReturnLevel
   /** Grace period for calls in progress at shutdown. After it their connections are destroyed. */
   readonly closeTimeoutMs: number
   /**
@@ -173,7 +173,7 @@ class IpfsProxy implements OpenServer {
     this.#refusedSecrets = new RefusedSecrets({ log, metrics }, 'kubo')
     this.#tasks = new Tasks(logFailures(log))
     const { keepsTrying, pinTimeoutMs } = settings
-    const waitFor = (): ProxyWaitLevel => access.policy().pinWait ?? settings.waitFor
+    const waitFor = (): ReturnLevel => access.policy().pinWait ?? settings.waitFor
     this.#content = content
     this.#names = new OwnNameMatcher(content)
     const parts = { api, uploads, reads: cluster, log, clock, names: this.#names, tasks: this.#tasks, upstream: this.#upstream }

@@ -291,7 +291,7 @@ function upload(api: string, { bytes }: File, options = '') {
 async function beginPipeline(world: World, file: File) {
   const { peer } = world.donor
   const logLength = peer.process.output.length
-  const begun = await beginUpload(`${peer.proxy}/api/v0/add?cid-version=1`, file.bytes, { peer })
+  const begun = await beginUpload(`${peer.proxy}/api/v0/add?cid-version=1&flotilla-wait=committed`, file.bytes, { peer })
   const isLeftOut = () => /"hasPipeline":false|dropped from a pipeline/.test(peer.process.output.slice(logLength))
   await until('the target has blocks, or is left out', () => storedOf(world, file) > 0 || isLeftOut(), timeoutMs)
   return begun

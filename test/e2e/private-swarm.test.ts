@@ -53,10 +53,13 @@ async function restart(kubo: TestKubo, digit: string | null): Promise<void> {
   await kubo.run()
 }
 
+/** Only one of the two Kubos can take these uploads. */
+const oneIsEnough = 'replication-min=1&replication-max=-1'
+
 function upload(text: string): Promise<Response> {
   const body = new FormData()
   body.append('file', new Blob([text]))
-  return fetch(`${first.proxy}/api/v0/add?cid-version=1`, { method: 'POST', body, signal: AbortSignal.timeout(timeoutMs) })
+  return fetch(`${first.proxy}/api/v0/add?cid-version=1&${oneIsEnough}`, { method: 'POST', body, signal: AbortSignal.timeout(timeoutMs) })
 }
 
 /**
@@ -132,7 +135,9 @@ test('a Kubo with another key gets nothing either', async () => {
   await fetchAgain()
   await until('the key is noticed', async () => (await keyProblem()) === undefined, timeoutMs)
   await assertGetsNothing()
-  const large = await beginUpload(`http://127.0.0.1:${first.rest.split('/').at(-1)}/add`, randomBytes(16 << 20), { peer: first })
+  const large = await beginUpload(`http://127.0.0.1:${first.rest.split('/').at(-1)}/add?${oneIsEnough}`, randomBytes(16 << 20), {
+    peer: first
+  })
   await large.end()
   await until('the pipeline has ended', () => /cannot read from this member.*dropped from a pipeline/.test(first.process.output), timeoutMs)
   assert.ok(JSON.parse((await other.call('repo/stat')).text).RepoSize < 1 << 20)

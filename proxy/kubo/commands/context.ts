@@ -13,8 +13,6 @@ import type { CommandAnswer } from './command-answer.ts'
 import type { PinHeartbeats } from './heartbeats.ts'
 import type { OwnNameMatcher } from './own-names.ts'
 
-export type ProxyWaitLevel = ReturnLevel
-
 /** The context of every command. */
 export interface CallContext {
   readonly api: ClusterApi
