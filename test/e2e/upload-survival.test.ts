@@ -13,7 +13,7 @@ import type { Browser } from 'playwright-core'
 import { messageOf } from '../../src/errors.ts'
 import { findChromium, launchChromium } from '../support/chromium.ts'
 import { start } from '../support/command.ts'
-import { type KuboConfig, useDefaultSettings } from '../support/kubo.ts'
+import { type KuboConfig, type TestKubo, useDefaultSettings } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { inputCount, seededRandom } from '../support/long-run.ts'
 import { settled } from '../support/settled.ts'
@@ -135,10 +135,7 @@ test('an upload that succeeds survives the loss of a machine, and one without a 
         await Promise.all([world.kubo(member).kill(), world.kill(member)])
       }
       await world.kubo(member).empty()
-      const reads = others.map(other =>
-        create({ url: world.kubo(other).url }).cat(upload.cid, { searchParams: new URLSearchParams('offline=true') })
-      )
-      const copies = await Promise.all(reads.map(read => Array.fromAsync(read).then(Buffer.concat, () => Buffer.alloc(0))))
+      const copies = await Promise.all(others.map(other => storedIn(world.kubo(other), upload.cid)))
       assert.ok(
         copies.some(copy => copy.equals(upload.content)),
         `${what} has succeeded, and is lost with that machine`
@@ -170,6 +167,12 @@ test('an upload that succeeds survives the loss of a machine, and one without a 
     await settled(world.daemons)
   }
 })
+
+/** What this Kubo alone can give of a file. */
+async function storedIn({ url }: TestKubo, cid: string): Promise<Buffer> {
+  const response = await fetch(`${url}/api/v0/cat?arg=${cid}&offline=true`, { method: 'POST' })
+  return Buffer.from(await response.arrayBuffer().catch(() => new ArrayBuffer(0)))
+}
 
 async function untilAllHave(world: KuboWorld, cid: string): Promise<void> {
   await until('every Kubo has the upload', async () => (await world.holders(cid as never)).length === members.length, 120_000)
