@@ -1,6 +1,9 @@
 /**
  * Decides which peers may join. An invitation admits one peer, within a limited time. A removed peer stays out until it is invited again. The leader
  * checks here whenever a peer wants to join. The log and the state contain only the hash of an invitation's token.
+ *
+ * An invitation also contains the secret of the cluster. So from the first one on the secret alone admits no peer, unless `admission` is
+ * set to `secret` for the cluster: see `features/config/config-feature.ts`.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import type { InviteOptions } from '../../src/api/core.ts'
@@ -17,6 +20,7 @@ import type { Pinset } from '../state/pinset.ts'
 import {
   type AgreedInvitation,
   type Denial,
+  invitedNote,
   type PeerAdmissionChange,
   removalNote,
   replacementNote,
@@ -34,6 +38,8 @@ export interface InvitationsParts {
   readonly isAlive: (peer: PeerId) => boolean
   /** Whether a peer needs an invitation in addition to the secret. */
   readonly isInvitationNeeded: () => boolean
+  /** Whether an operator has chosen that the secret alone admits peers, even beside invitations. */
+  readonly isSecretEnough: () => boolean
   /** @throws ClusterError `not_ready` */
   readonly requireState: () => void
 }
@@ -60,6 +66,7 @@ export class Invitations implements PeerAdmissions {
     const token = randomBytes(tokenBytes)
     await time.awaitClocks({ signal })
     const at = time.latestMs()
+    await this.#noteInvited({ signal })
     const invitation = { hash: hashOf(token), at, expireAt: at + Math.round(forMs), by: self, peer: peer ?? null }
     if ((await this.#change({ verb: 'invite', ...invitation }, { signal })) === 'full')
       throw refused('too many invitations are open: "flotilla peers revoke" ends those that are not needed')
@@ -75,12 +82,19 @@ export class Invitations implements PeerAdmissions {
     return [...pinset.admission.invitations.values()].map(invitation => listed(invitation, now))
   }
 
-  /** @throws ClusterError `refused` if no invitation has this id, or if it was used; `no_leader`, `not_ready` */
+  /** @throws ClusterError `refused` if no invitation has this id, if it was used, or if its secret admits peers; `no_leader`, `not_ready` */
   async revoke(id: string, { signal }: Abortable = {}): Promise<void> {
-    const { consensus, pinset, requireState } = this.#parts
+    const { consensus, pinset, isSecretEnough, requireState } = this.#parts
     requireState()
     await consensus.readBarrier({ signal })
     const invitation = [...pinset.admission.invitations.values()].find(({ hash }) => idOf(hash) === id)
+    if (invitation?.used === null) {
+      if (isSecretEnough())
+        throw refused(
+          'the invitation contains the secret, and admission=secret lets in every peer that has it: first run "flotilla config unset admission", or end all invitations with "flotilla secret replace"'
+        )
+      await this.#noteInvited({ signal })
+    }
     const denial = invitation === undefined ? 'unknown' : await this.#change({ verb: 'revoke', hash: invitation.hash }, { signal })
     if (denial === null) return
     const user = invitation && pinset.admission.invitations.get(invitation.hash)?.used?.by
@@ -131,7 +145,7 @@ export class Invitations implements PeerAdmissions {
   objection(peer: PeerId, { isInvited }: { readonly isInvited: boolean }): string | undefined {
     if (this.#parts.pinset.admission.removed.has(peer)) return this.#removed(peer)
     if (isInvited || !this.#parts.isInvitationNeeded()) return undefined
-    return `this cluster lets in only peers with an invitation (flotilla.admission): ${joinAdvice()}`
+    return `this cluster lets in only peers with an invitation (flotilla.admission): ${joinAdvice()}. To let in every peer that has the secret, run "flotilla config set admission=secret" there`
   }
 
   #reason(denial: Denial, hash: string, peer: PeerId): string {
@@ -157,6 +171,11 @@ export class Invitations implements PeerAdmissions {
   }
 
   // ---- changes through the log ----
+
+  async #noteInvited(options: Abortable): Promise<void> {
+    const { pinset, nowMs } = this.#parts
+    if (!pinset.admission.isInvitedNoted) await this.#propose({ type: 'note', note: invitedNote(nowMs()) }, options)
+  }
 
   async #change(change: PeerAdmissionChange, options: Abortable): Promise<Denial | null> {
     const result = await this.#propose({ type: 'admission', change }, options)

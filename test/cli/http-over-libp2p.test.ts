@@ -49,6 +49,10 @@ test('ipfs-cluster-ctl reaches a peer by its port for peers with the secret, old
   assert.equal((await a.run('flotilla secret end-old')).code, 0)
   assert.equal((await ctl(a, news, 'version')).code, 0)
   for (const secret of [old, randomBytes(32).toString('hex')]) assert.notEqual((await ctl(a, secret, 'version')).code, 0)
+
+  // An invitation contains the secret.
+  await client.revokeInvitation((await client.invite()).id)
+  assert.notEqual((await ctl(a, news, 'version')).code, 0)
 })
 
 test('passwords hold there, too, and without the section api.restapi nobody is served', { skip, timeout: 120_000 }, async () => {

@@ -87,7 +87,8 @@ test('members of a cluster that was recovered from are not mixed into the new on
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]
   await a.run('flotilla init')
   await a.start()
-  await t.test('an invitation of version 0.1.0 lets in any number of peers', async () => {
+  await t.test('with admission=secret, an invitation of version 0.1.0 lets in any number of peers', async () => {
+    await a.run('flotilla config set admission=secret')
     const old = formatInvitation({ ...parseInvitation((await a.run('flotilla peers add')).out), token: null })
     assert.match(old, /^flotilla-invitation-1:/)
     for (const host of [b, c]) {

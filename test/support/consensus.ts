@@ -116,6 +116,7 @@ export class TestPeers implements AsyncDisposable {
       time: timeOf(() => this.nowMs),
       isAlive: peer => rpc.isConnected(peer),
       isInvitationNeeded: () => this.invitesOnly,
+      isSecretEnough: () => false,
       requireState: () => {}
     })
     const consensus: RaftConsensus = new RaftConsensus(

@@ -95,6 +95,7 @@ export class EtcdPeers implements AsyncDisposable {
       time: timeOf(() => Date.now()),
       isAlive: peer => rpc.isConnected(peer),
       isInvitationNeeded: () => this.invitesOnly,
+      isSecretEnough: () => false,
       requireState: () => {}
     })
     const consensus: EtcdConsensus = new EtcdConsensus(

@@ -1,14 +1,13 @@
 /** `flotilla peers`: lists members, makes invitations, and removes members. */
 
-import type { InviteOptions } from '../../../src/api/core.ts'
 import { formatInvitation, reachable } from '../../../src/api/json/invitation-line.ts'
 import { invitationJson } from '../../../src/api/json/invitations.ts'
 import { peerInfoJson } from '../../../src/api/json/peers.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
+import { ClusterError, invalid } from '../../../src/errors.ts'
 import { isLoopback } from '../../../src/text/address.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
-import type { ListedInvitation, MadeInvitation, PeerId } from '../../../src/types.ts'
+import type { ListedInvitation, PeerId } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { configFileOf, loadConfig } from '../../config/file.ts'
 import { hasOnlyIpv6 } from '../../config/ipv6.ts'
@@ -53,6 +52,7 @@ const removeCommand = command({
       .option('force', { type: 'boolean', default: false, describe: 'Remove it even if the majority or the only copy of a pin is lost' })
       .epilogue(
         'The removed peer keeps its data, and answers 503. It cannot rejoin with the secret alone: "peers add --peer" prints an invitation for it. ' +
+          'In a cluster that requires no invitations, only "flotilla secret replace" keeps its machine from joining under a new identity. ' +
           '--force reports the pins that are lost, but not content that only the trash holds.'
       ),
   async handler({ peer, force, ...options }) {
@@ -90,7 +90,8 @@ const addCommand = command({
       .option('peer', { type: 'string', describe: 'Id of the only peer that can use it; needed for a peer that was removed' })
       .example('$0 peers add | ssh new-host sudo flotilla install --join -', 'make that machine a member')
       .epilogue(
-        'The invitation contains the secret of the cluster, so treat it as a password. The secret is read from the folder of the member ' +
+        'Treat the invitation as a password. From the first one on, every new peer needs one, unless you run "flotilla config set admission=secret". ' +
+          'It contains the secret of the cluster, which is read from the folder of the member ' +
           '($FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else that of the service or ~/.flotilla).'
       ),
   async handler({ for: time, peer, ...options }) {
@@ -108,37 +109,18 @@ const addCommand = command({
       )
     })
     await using client = connect(options)
-    const made = await inviteOrWarn(client, asked, { isNeeded: config.flotilla.admission === 'invitation' })
+    const made = await client.invite(asked)
     const [info, { clusterId }] = [await client.id(), await client.overview()]
     const { secret } = config.cluster
     const addresses = reachable(info)
     // A peer that listens only on loopback is meant for one machine.
     if (addresses.every(isLoopback) && !config.cluster.listenMultiaddress.every(isLoopback) && hasOnlyIpv6())
       noteLine('No other machine can use this invitation: add /ip6/::/tcp/9096 to cluster.listen_multiaddress, and restart the peer.')
-    const invitation = formatInvitation({ clusterId, secret, addresses, token: made?.token ?? null })
-    const line = options.json ? JSON.stringify({ invitation, ...(made && invitationJson.write(made)) }) : invitation
+    const invitation = formatInvitation({ clusterId, secret, addresses, token: made.token })
+    const line = options.json ? JSON.stringify({ invitation, ...invitationJson.write(made) }) : invitation
     await deliver(`${line}\n`, 'the invitation is lost: make another')
   }
 })
-
-/**
- * @param options.isNeeded whether new peers cannot join without a token
- * @returns `undefined` if a member has a version without tokens; the invitation then has none
- */
-async function inviteOrWarn(
-  client: FlotillaClient,
-  asked: InviteOptions,
-  { isNeeded }: { isNeeded: boolean }
-): Promise<MadeInvitation | undefined> {
-  try {
-    return await client.invite(asked)
-  } catch (error) {
-    // Without a token, the limits that the user asked for would have no effect.
-    if (!isFault(error, 'older_peers') || isNeeded || Object.keys(asked).length > 0) throw error
-    noteLine(`This invitation lets in any number of peers until the secret of the cluster is replaced: ${error.message}.`)
-    return undefined
-  }
-}
 
 const invitationsCommand = command({
   command: 'invitations',

@@ -3,6 +3,7 @@ import type { ConfigApi } from '../../../src/api/config.ts'
 import type { AgreedPolicy } from '../../../src/policy.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
 import type { Author } from '../../../src/types.ts'
+import { hasInvited } from '../../state/tables/invitations.ts'
 import type { Table } from '../../state/tables/table.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
@@ -57,14 +58,23 @@ export function buildConfig(core: Core): ConfigFeature {
   }
 }
 
-/** Every request reads the policy, so the row is parsed only when it has changed. */
+/**
+ * Every request reads the policy, so the row is parsed only when it has changed.
+ *
+ * An invitation contains the secret, so it could neither expire nor be revoked if the secret alone admitted a peer. The first one therefore
+ * counts as `admission=invitation` for the cluster. It wins over the files, in which `init` has written `secret`. It is not stored in the row,
+ * because a restore would then skip the saved settings, and would carry this one to a cluster that has made no invitation.
+ */
 function cachedConfig({ pinset, settings }: Core): () => ReadConfig {
   const none: StoredConfig = {}
-  let last: ReadConfig | undefined
+  const { keys } = settings.policy
+  const afterInvitation: StoredConfig = { [keys.admission.path]: 'invitation' }
+  let last: { readonly row: StoredConfig; readonly implied: StoredConfig; readonly read: ReadConfig } | undefined
   return () => {
-    const stored = pinset.table(configTable).get(configRow) ?? none
-    if (last?.stored !== stored) last = readConfig(stored, settings.policy.keys)
-    return last
+    const row = pinset.table(configTable).get(configRow) ?? none
+    const implied = hasInvited(pinset.admission) ? afterInvitation : none
+    if (last?.row !== row || last.implied !== implied) last = { row, implied, read: readConfig({ ...implied, ...row }, keys) }
+    return last.read
   }
 }
 

@@ -64,16 +64,23 @@ export interface PeerAdmission {
   readonly removed: ReadonlyMap<PeerId, Removal>
   /** Peers whose place another has taken or is taking, with their names. Each may take it back (`peers/replacement.ts`). */
   readonly replaced: ReadonlyMap<PeerId, string>
+  /** Whether there is an {@link invitedNote}. Ask {@link hasInvited} instead, because 0.8.0 made invitations without one. */
+  readonly isInvitedNoted: boolean
 }
 
-export const emptyPeerAdmission: PeerAdmission = { invitations: new Map(), removed: new Map(), replaced: new Map() }
+export const emptyPeerAdmission: PeerAdmission = { invitations: new Map(), removed: new Map(), replaced: new Map(), isInvitedNoted: false }
+
+/** Whether the cluster has ever made an invitation, and so has handed out its secret. */
+export function hasInvited({ isInvitedNoted, invitations }: PeerAdmission): boolean {
+  return isInvitedNoted || invitations.size > 0
+}
 
 /** Limit on stored invitations. Used and expired ones are evicted for new ones. */
 const invitationsMax = 1_000
 /** Removed peers that are remembered, and as many replaced ones. The oldest is forgotten first. */
 const removedMax = 10_000
 
-const prefix = 'i/'
+export const invitationPrefix = 'i/'
 /** Rewritten by every change of admission, so that a plan can guard all of it with one row. Exists only with etcd. */
 export const stampKey = key('f/admission')
 const text = z.string()
@@ -180,8 +187,15 @@ export function returnNote(peer: PeerId, at: number): Note {
   return { at, text: `returned ${peer}` }
 }
 
+const invitedText = 'invited'
+
+/** The note that the cluster has made an invitation. It outlasts the row, which a revocation deletes. */
+export function invitedNote(at: number): Note {
+  return { at, text: invitedText }
+}
+
 export function isAdmissionNote(note: Note): boolean {
-  return removedBy(note) !== undefined || replacementPattern.test(note.text)
+  return note.text === invitedText || removedBy(note) !== undefined || replacementPattern.test(note.text)
 }
 
 /** Applies a note. @returns `before` itself if the note is about something else */
@@ -189,7 +203,8 @@ export function notedPeerAdmission(before: PeerAdmission, note: Note, index: num
   if (!isAdmissionNote(note)) return { admission: before, writes: [], denial: null }
   const [removed, replaced] = [new Map(before.removed), new Map(before.replaced)]
   applyReplacement(replaced, note)
-  return { writes: remove(removed, note, index), admission: { ...before, removed, replaced }, denial: null }
+  const isInvitedNoted = before.isInvitedNoted || note.text === invitedText
+  return { writes: remove(removed, note, index), admission: { ...before, removed, replaced, isInvitedNoted }, denial: null }
 }
 
 /** It deletes no note, because a peer of 0.6.0 would keep that row. */
@@ -222,15 +237,17 @@ function remove(removed: Map<PeerId, Removal>, note: Note, index: number): Write
 export async function readPeerAdmission(rows: Pick<Rows, 'rows'>): Promise<PeerAdmission> {
   const removed = new Map<PeerId, Removal>()
   const replaced = new Map<PeerId, string>()
+  let isInvitedNoted = false
   for await (const { index, note } of noteRows(rows)) {
+    isInvitedNoted ||= note.text === invitedText
     remove(removed, note, index)
     applyReplacement(replaced, note)
   }
   const invitations: AgreedInvitation[] = []
-  for await (const [row, value] of rows.rows(prefixRange(prefix))) {
+  for await (const [row, value] of rows.rows(prefixRange(invitationPrefix))) {
     const [index, at, expireAt, by, peer, used] = rowShape.parse(decode(value))
     invitations.push({
-      hash: Buffer.from(row.subarray(prefix.length)).toString('hex'),
+      hash: Buffer.from(row.subarray(invitationPrefix.length)).toString('hex'),
       index,
       at,
       expireAt,
@@ -240,7 +257,7 @@ export async function readPeerAdmission(rows: Pick<Rows, 'rows'>): Promise<PeerA
     })
   }
   invitations.sort((a, b) => a.index - b.index)
-  return { removed, replaced, invitations: new Map(invitations.map(invitation => [invitation.hash, invitation])) }
+  return { removed, replaced, isInvitedNoted, invitations: new Map(invitations.map(invitation => [invitation.hash, invitation])) }
 }
 
 /** @param index of the change */
@@ -249,7 +266,7 @@ export function writeStamp(index: number): Extract<WriteOp, { readonly type: 'pu
 }
 
 function rowOf(hash: string): Uint8Array {
-  return key(prefix, Buffer.from(hash, 'hex'))
+  return key(invitationPrefix, Buffer.from(hash, 'hex'))
 }
 
 function writeOf({ hash, index, at, expireAt, by, peer, used }: AgreedInvitation): WriteOp {
