@@ -90,7 +90,9 @@ type MissingPages = AsyncIterable<readonly MissingRow[]>
 
 /** What a restored etcd lacks of this peer's state, a few hundred rows at a time, as writes of agreed rows. */
 export async function* rowsMissing(state: Rows, other: OtherState, tables: readonly Table[]): MissingPages {
-  for (const table of tables) if (table.afterEtcdRestore === 'put back missing rows') yield* tableRowsMissing(state, other, table)
+  for (const table of tables)
+    if (table.afterEtcdRestore === 'put back missing rows' || table.afterEtcdRestore === 'put back the latest rows')
+      yield* tableRowsMissing(state, other, table)
   yield* pinsMissing(state, other)
   yield* mergedTableRows(state, other, tables)
   yield* trashMissing(state, other)

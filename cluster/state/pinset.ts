@@ -16,6 +16,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, Pin, PinFilter, StateExport } from '../../src/types.ts'
+import { accessRowsOf, isAccessRow, restrictionsFor } from './access-rows.ts'
 import { changesOf, classifyRows, rowsAfter, rowsMissing, trashChangesOf } from './agreed-rows.ts'
 import { checksumWrite, StateTally } from './checksum.ts'
 import { Draft, type Loaded, type PinChange, type Registry } from './draft.ts'
@@ -475,6 +476,18 @@ export class Pinset implements StateMachine, RowMachine {
     const flaw = tally.flaw()
     if (flaw !== undefined) throw new StoreDamage(flaw)
     yield* rowsMissing(this.#state, state, this.tables)
+  }
+
+  isAccessRow(key: Uint8Array): boolean {
+    return isAccessRow(key, this.tables)
+  }
+
+  accessRows(): ReturnType<RowMachine['accessRows']> {
+    return accessRowsOf(this.#state, this.tables)
+  }
+
+  restrictionsFor(state: Pick<Rows, 'rows'>, index: number): ReturnType<RowMachine['restrictionsFor']> {
+    return restrictionsFor(this.admission, state, index)
   }
 
   async adopt(state: Rows): Promise<() => void> {

@@ -82,6 +82,12 @@ export interface AgreedRow {
 /** A row to write back, if the last change of its key still has the index `changedAt`; 0: if there is none. */
 export type MissingRow = WriteOp & { readonly type: 'put'; readonly changedAt: number }
 
+export interface Restrictions {
+  readonly rows: readonly MissingRow[]
+  /** Ids of the peers that must be no members. */
+  readonly removed: ReadonlySet<string>
+}
+
 export interface RowMachine extends Adopting {
   /** @param index above that of every row applied so far, and not above the one that the change will get */
   plan(data: Uint8Array, index: number): Promise<Plan>
@@ -93,4 +99,10 @@ export interface RowMachine extends Adopting {
   within(space: Space): Pick<RowMachine, 'applyRows'>
   /** Rows that must not get lost, and that are missing in another state. */
   missingIn(state: Pick<Rows, 'getMany' | 'rows'>): AsyncIterable<readonly MissingRow[]>
+  /** Whether the row says who has access. An older version of it must not come back. */
+  isAccessRow(key: Uint8Array): boolean
+  /** All such rows. They are few enough to fit in memory. */
+  accessRows(): Promise<readonly { readonly key: Uint8Array; readonly value: Uint8Array }[]>
+  /** What keeps the same peers out of another state as out of this one. @param index of the last change of that state */
+  restrictionsFor(state: Pick<Rows, 'rows'>, index: number): Promise<Restrictions>
 }

@@ -19,8 +19,9 @@ import { EtcdError } from './etcd-error.ts'
 import type { Keys } from './keys.ts'
 import { rangeRequest, readRange, readWatch, type WatchEvent, type WatchResponse, watchRequest } from './messages.ts'
 import { type KeyRange, nextRange } from './page-ranges.ts'
-import { restoreMissing } from './restore-missing.ts'
-import { transact } from './transactions.ts'
+import { restoreMissing, writeGuarded } from './restore-missing.ts'
+import { SupersededRows } from './superseded-rows.ts'
+import { newHead, transact } from './transactions.ts'
 import { requireNoGap, StallDetector, WatchGapError } from './watch-gaps.ts'
 
 export const rangeMethod = '/etcdserverpb.KV/Range'
@@ -61,6 +62,7 @@ const listWaitMs = 3_000
 
 export class Mirror {
   readonly #parts: MirrorParts
+  readonly #superseded: SupersededRows
   readonly #waiters = new IndexWaiters()
   readonly #stalls = new StallDetector()
   /** Aborts the watch. Set only while the mirror waits for its next message. */
@@ -78,6 +80,7 @@ export class Mirror {
 
   constructor(parts: MirrorParts) {
     this.#parts = parts
+    this.#superseded = new SupersededRows(parts)
   }
 
   get metadata(): ClusterMetadata {
@@ -225,7 +228,8 @@ export class Mirror {
     const step = await machine.applyRows(rows).catch(error => incompatible(error))
     const writes = [...step.writes, ...metadataWrites(before, metadata)]
     writes.push(await machine.checksumWrite(writes, index))
-    await store.write(state.current.writes(writes), { sync: false })
+    const superseded = await this.#superseded.writesForEvents(this.#superseded.select(events))
+    await store.write([...state.current.writes(writes), ...superseded], { sync: false })
     step.committed()
     this.#advanceTo(metadata)
   }
@@ -251,6 +255,7 @@ export class Mirror {
       let limit = pageRows.first
       let revision: number | undefined
       let metadata: ClusterMetadata = emptyMetadata
+      let access: readonly WatchEvent[] = []
       for (let asked: KeyRange | undefined = keys.watched; asked !== undefined; ) {
         const request = rangeRequest({ ...asked, limit, ...(revision !== undefined && { revision }) })
         const message = await etcd.call(rangeMethod, request, { timeoutMs: pageMs, signal })
@@ -262,6 +267,7 @@ export class Mirror {
         await store.write(state.spare.writes(step.writes), { sync: false })
         step.committed()
         metadata = next
+        access = access.concat(this.#superseded.select(events))
         this.#receivedBytes += message.length
         if (message.length < pageBytes / 2) limit = Math.min(2 * limit, pageRows.most)
         else if (message.length > pageBytes) limit = Math.max(1, limit >> 1)
@@ -269,6 +275,7 @@ export class Mirror {
       }
       if (metadata.clusterId === null || metadata.clusterId !== this.#metadata.clusterId) this.#requireCluster(undefined, null)
       if (this.#isRestored) {
+        await this.#revokeAgain(metadata, access, signal)
         const pins = await restoreMissing(machine.missingIn(state.spare), { etcd, keys, signal })
         log.warn({ pins }, 'etcd was restored from a backup: this peer has put back the pins that it lacked')
         // What is missing from now on was removed on purpose.
@@ -276,7 +283,8 @@ export class Mirror {
         return await this.#list(signal)
       }
       const adopt = await machine.adopt(state.spare)
-      await store.write([...state.spare.writes(metadataWrites(null, metadata)), state.choice()], { sync: true })
+      const superseded = await this.#superseded.writesForListing(access)
+      await store.write([...state.spare.writes(metadataWrites(null, metadata)), ...superseded, state.choice()], { sync: true })
       // No `await` from here on, so that no reader sees parts of two states.
       state.exchange()
       adopt()
@@ -287,6 +295,20 @@ export class Mirror {
       this.#receivedBytes = undefined
     }
     this.#clearSpare()
+  }
+
+  /** Repeats in a restored etcd, whose state is in the spare space, what has taken access away since its backup. */
+  async #revokeAgain(restored: ClusterMetadata, access: readonly WatchEvent[], signal: AbortSignal): Promise<void> {
+    const { state, machine, etcd, keys } = this.#parts
+    await writeGuarded(await this.#superseded.repairsOf(access, this.#metadata.index), { etcd, keys, signal })
+    const { rows, removed } = await machine.restrictionsFor(state.spare, restored.index)
+    await restoreMissing([rows], { etcd, keys, signal })
+    for (const { id } of restored.members) {
+      // A removal is noted before it is carried out, and may have failed in between.
+      if (!removed.has(id) || this.#metadata.members.some(member => member.id === id)) continue
+      const key = keys.member(id)
+      await transact(etcd, { when: [{ key, isThere: true }], steps: [{ type: 'delete', key }, newHead(keys)] }, { signal })
+    }
   }
 
   /** In the background, because deleting many pins takes long, and the watch has to continue. A store that fails reports that itself. */

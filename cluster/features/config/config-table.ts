@@ -10,7 +10,7 @@ export const configTable = defineTable<StoredConfig>({
   name: 'config',
   value: z.record(z.string(), z.string()),
   isInBackup: true,
-  afterEtcdRestore: 'put back missing rows'
+  afterEtcdRestore: 'put back the latest rows'
 })
 
 /** All keys share one row, so that they are checked and changed together. */

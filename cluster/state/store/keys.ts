@@ -26,6 +26,7 @@
  * | `p/fragments/` pipeline, row | blocks that a pipeline has brought, and the roots that they are for | space/fragments.ts |
  * | `p/appended` | when the last log entry was stored, and its index | consensus/log/append-time.ts |
  * | `p/removal` | when this peer was removed, in Unix milliseconds | peers/removal-time.ts |
+ * | `p/superseded` | digests of earlier versions of tokens, invitations and settings; only with etcd | consensus/etcd/superseded-rows.ts |
  * | `p/newcomer` | this peer has come with an empty folder, and may still have to replace its former self | peers/replacement.ts |
  * | `p/refill` | this peer may still have to get copies back, and is not ready until then | copies/refill.ts |
  * | `p/unscrubbed` | Kubo has lost blocks, and no scrub has ended since | tracker/scrub/loss-check.ts |
@@ -62,7 +63,7 @@
  * | `t/c/`, `t/e/`, `t/n` | held rows of the trash by CID and by the end of the hold, and the number of rows | state/tables/trash.ts |
  * | `t/d/` cid bytes | the denied CID that a row of the trash names | state/tables/trash.ts |
  * | `y/` hash of a key | what a call with that idempotency key has done; without a hash: there was one | state/tables/calls.ts |
- * | `a/` index | time and text of a note: a forced recovery, or a removed, replaced or returned peer | state/tables/notes.ts |
+ * | `a/` index | time and text of a note: a forced recovery, the first invitation, or a removed, replaced or returned peer | state/tables/notes.ts |
  * | `i/` hash | an invitation, by the hash of its token | state/tables/invitations.ts |
  * | `f/admission` | changes with every change of notes and invitations; only with etcd | state/tables/invitations.ts |
  * | `o/` peer | the duty of a member, and until when | state/tables/machines.ts |

@@ -20,7 +20,7 @@ export function noteKey(index: number): Uint8Array {
   return numberKey(prefix, index)
 }
 
-export function writeNote({ index, note }: { readonly index: number; readonly note: Note }): WriteOp {
+export function writeNote({ index, note }: { readonly index: number; readonly note: Note }): WriteOp & { readonly type: 'put' } {
   return { type: 'put', key: noteKey(index), value: encode([note.at, note.text]) }
 }
 

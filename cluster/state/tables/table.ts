@@ -27,9 +27,10 @@ export interface Table<View = unknown, Value = unknown, Change = unknown> {
 
 /**
  * What becomes of a table when etcd itself is restored from an older backup. `roll back`: it is as in that backup. `put back missing rows`:
- * the peers also write back the rows whose keys that backup lacks, before they write back pins.
+ * the peers also write back the rows whose keys that backup lacks, before they write back pins. `put back the latest rows`: they also repeat
+ * the changes and removals of rows that it has, as they do for tokens.
  */
-export type AfterEtcdRestore = 'roll back' | 'put back missing rows'
+export type AfterEtcdRestore = 'roll back' | 'put back missing rows' | 'put back the latest rows'
 
 /** The table chooses the rows to write back. They follow the pins, so that no row is ahead of its content. */
 export interface EtcdRestoreMerge<View> {

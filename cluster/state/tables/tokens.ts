@@ -70,7 +70,7 @@ interface TokensStep {
   readonly isDone: boolean
 }
 
-const tokenPrefix = 'b/'
+export const tokenPrefix = 'b/'
 const lastPinPrefix = 'e/'
 const textMax = 200
 const text = z.string().max(textMax)

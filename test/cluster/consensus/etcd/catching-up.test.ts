@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { cp, rename, rm } from 'node:fs/promises'
 import { test } from 'node:test'
+import { configRow, configTable } from '../../../../cluster/features/config/config-table.ts'
 import { newName } from '../../../../cluster/features/names/name-edits.ts'
 import { nameTable } from '../../../../cluster/features/names/name-table.ts'
 import { decodeResult, encodeOperation, type PinOperation, tableOperation } from '../../../../cluster/state/operations.ts'
@@ -162,6 +163,59 @@ test('pins are put back also if the restored etcd has higher revisions, and has 
   const { pinset } = await peers.start(2)
   assert.ok(await pinset.get(inline('after the backup')))
   assert.deepEqual([pinset.count, pinset.hash], [3, again.pinset.hash])
+})
+
+test('what was revoked since a backup of etcd stays revoked, and a peer that returns late undoes no later change', { skip }, async () => {
+  await using peers = await EtcdPeers.open()
+  await peers.startReady(1, 2, 3)
+  const limits = { expireAt: null, pinsMax: null, bytesMax: null }
+  const add = (name: string, digit: string) => {
+    const token = { name, hash: digit.repeat(64), may: 'pin', prefix: '', createdAt: 1, createdBy: '', ...limits } as const
+    return propose(peers.get(1), { type: 'token', change: { verb: 'add', token } })
+  }
+  const remove = (name: string) => propose(peers.get(1), { type: 'token', change: { verb: 'remove', name } })
+  const requireToken = (value: string) => {
+    const basedOn = peers.get(1).pinset.table(configTable).revisionOf(configRow)
+    return propose(peers.get(1), tableOperation(configTable, { key: configRow, basedOn, value: { 'flotilla.require_token': value } }))
+  }
+  for (const name of ['kept', 'removed', 'replaced']) await add(name, '1')
+  await requireToken('false')
+  const invitation = await peers.get(1).invitations.invite()
+  const backup = `${peers.servers.folderOf(0)}.backup`
+  await peers.servers.ctl('snapshot', 'save', backup)
+
+  for (const name of ['removed', 'replaced']) await remove(name)
+  await add('replaced', '2')
+  await requireToken('true')
+  await peers.get(1).invitations.revoke(invitation.id)
+  const gone = peers.get(3)
+  await gone.kill()
+  await peers.get(1).invitations.exclude(gone.id, {})
+  await peers.get(1).consensus.removeMember(gone.id)
+  await peers.get(2).consensus.readBarrier()
+  for (const number of [1, 2]) await peers.get(number).kill()
+  await peers.servers.kill(0)
+  await peers.servers.restore(0, backup)
+  await peers.servers.begin(0)
+
+  const { pinset, consensus, invitations } = await peers.start(1)
+  await until('changes are made again', () => pin(peers.get(1), 'other history').catch(() => undefined), 30_000)
+  const tokens = () => [...pinset.tokens.byName.values()].map(({ name, hash }) => `${name} ${hash[0]}`).sort()
+  assert.deepEqual(tokens(), ['kept 1', 'replaced 2'])
+  assert.deepEqual(pinset.table(configTable).get(configRow), { 'flotilla.require_token': 'true' })
+  assert.deepEqual(await invitations.list(), [])
+  assert.ok(!consensus.members.some(({ id }) => id === gone.id))
+  await rm(peers.folderOf(3), { recursive: true })
+  await assert.rejects(peers.start(3), /was removed from the cluster/)
+  await peers.start(3, { invitation: await invitations.invite({ peer: gone.id }) })
+
+  for (const name of ['kept', 'replaced']) await remove(name)
+  for (const name of ['replaced', 'new']) await add(name, '3')
+  const late = await peers.start(2)
+  await until('the late peer follows', () => late.pinset.tokens.byName.has('new'), 30_000)
+  await consensus.readBarrier()
+  assert.deepEqual(tokens(), ['new 3', 'replaced 3'])
+  assert.ok(consensus.members.some(({ id }) => id === gone.id))
 })
 
 test('keys that are deleted from etcd by hand unpin nothing, and the reason is reported', { skip }, async () => {
