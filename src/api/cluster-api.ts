@@ -88,6 +88,8 @@ export interface Caller {
   readonly prefix: string
   /** The cluster, as this caller may see and change it. Calls beyond its rights throw ClusterError `unauthorized`. */
   readonly api: ClusterApi
+  /** Whether the caller has lost its access or its right since it was let in. Servers then end its running transfers. */
+  readonly isRevoked?: () => boolean
   /** Absent for a caller without a token. */
   readonly allowance?: () => Promise<TokenAllowance>
   /** Only for a token with a quota of bytes. A server calls it before each upload, pinned or not. A deploy may replace many pins. */

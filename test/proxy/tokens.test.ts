@@ -3,6 +3,7 @@
  * removed, one with fewer rights, and one for other pins. Routes and commands are read from the program, so a new one is asked too.
  */
 import assert from 'node:assert/strict'
+import { request } from 'node:http'
 import { suite, test } from 'node:test'
 import { readable, tokenRefusal } from '../../proxy/kubo/access/token-rights.ts'
 import { table } from '../../proxy/kubo/commands/table.ts'
@@ -149,6 +150,36 @@ test('an upload asks for the right to pin', async () => {
   assert.equal(await statusOf({}), 200)
   for (const [kind, token] of Object.entries(wrong)) assert.equal(await statusOf(sent(token)), 401, kind)
   for (const [may, token] of byRight) assert.equal(await statusOf(sent(token)), allows(may, 'pin') ? 200 : 403, may)
+})
+
+test('running calls end when their token is removed or loses its right, or when a token becomes necessary, and no others do', async () => {
+  const cluster = await testCluster()
+  const running = new Set<string>()
+  const endless: Scripted = (request, response, query) => {
+    const name = query.get('arg') ?? 'upload'
+    running.add(name)
+    request.resume().socket.once('close', () => running.delete(name))
+    // As Kubo does when its form is cut off.
+    if (name === 'upload') request.once('end', () => response.destroy())
+  }
+  await using kubo = await ScriptedKubo.start({ 'log/tail': endless, add: endless })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  await using server = await openTestServer(cluster, { kubo: { node: kubo.api, authorization: null, pinTimeoutMs: 120_000 } })
+  const tail = (name: string, headers = {}) => void call(proxy, `log/tail?arg=${name}`, { headers }).catch(() => {})
+  for (const name of ['kept', 'removed', 'lowered']) tail(name, sent(await tokenOf(cluster, name, { may: 'administer' })))
+  tail('anonymous')
+  const headers = { ...sent(await tokenOf(cluster, 'upload')), 'content-type': 'multipart/form-data; boundary=b' }
+  const upload = request(`${server.url}/add`, { method: 'POST', headers }).on('error', () => {})
+  upload.write('--b\r\nContent-Disposition: form-data; name="file"; filename="x"\r\n\r\nthe beginning')
+  await until('all calls run', () => running.size === 5)
+
+  for (const name of ['removed', 'upload']) await cluster.removeToken(name)
+  await cluster.changeToken('lowered', { may: 'read' })
+  await until('three have ended', () => running.size <= 2)
+  assert.deepEqual([...running].sort(), ['anonymous', 'kept'])
+  await cluster.changeConfig({ set: { require_token: 'true' } })
+  await until('the call without a token has ended', () => running.size <= 1)
+  assert.deepEqual([...running], ['kept'])
 })
 
 test('each route of the pinning service asks for a token that is valid, and for the right to pin if it changes something', async () => {

@@ -65,6 +65,10 @@ export class Callers implements Access {
       may,
       prefix,
       api: restricted(api, { author, may, current }),
+      isRevoked: () => {
+        const present = this.#valid(hash, port)
+        return present instanceof ClusterError ? present.code === 'unauthorized' : !allows(present.may, may)
+      },
       allowance: async () => this.#parts.allowanceOf(current()),
       ...(token.bytesMax !== null && { beginUpload: options => beginUpload(current(), options) })
     }
@@ -78,7 +82,8 @@ export class Callers implements Access {
       if (!this.#parts.isTokenRequired()) return { may }
       throw new ClusterError({ code: 'unauthorized' }, 'this port now needs a token (flotilla.require_token)')
     }
-    return { author, may, prefix: '', api: restricted(this.#parts.api, { author, may, ...(isAnonymous && { current }) }) }
+    const api = restricted(this.#parts.api, { author, may, ...(isAnonymous && { current }) })
+    return { author, may, prefix: '', api, ...(isAnonymous && { isRevoked: this.#parts.isTokenRequired }) }
   }
 
   #expiredBy(refusal: ClusterError): AgreedToken | undefined {
