@@ -46,15 +46,16 @@ export const initCommand = command({
       ),
   async handler({ json, force, peers, join, profile, withoutVariables, consensus: wanted = 'raft' }) {
     if (wanted !== 'raft') throw invalid(`the only consensus here is raft, not ${wanted}: leave out --consensus`)
-    const given = await withValuesOfFiles(environment())
-    const invitation = await readInvitation(join, given)
-    // An empty secret, as in the compose file of ipfs-cluster, means an open network. Random secrets would keep such peers apart.
-    const isOpen = given.CLUSTER_SECRET !== undefined && textIn(given, 'CLUSTER_SECRET') === undefined && invitation === undefined
-    // Only whitespace suggests a secret that a script has lost, and not a request for an open network.
-    if (isOpen && !/^(""|'')?$/.test(given.CLUSTER_SECRET ?? ''))
-      throw cannotStart('the variable CLUSTER_SECRET has only blanks: set 64 hexadecimal digits, or "" for a cluster that anybody can join')
-    const variables = isOpen ? { ...given, CLUSTER_SECRET: 'null' } : given
+    const variables = await withValuesOfFiles(environment())
+    const invitation = await readInvitation(join, variables)
     const folder = writablePeerFolder()
+    // Compose and shells make an unset variable an empty one. An open network would give the private keys to anybody, and random secrets would
+    // keep the peers apart.
+    const isEmpty = variables.CLUSTER_SECRET !== undefined && textIn(variables, 'CLUSTER_SECRET') === undefined
+    if (isEmpty && invitation === undefined && (force || !(await exists(configFileOf(folder)))))
+      throw cannotStart(
+        'the variable CLUSTER_SECRET is empty: set it to the output of "openssl rand -hex 32", the same for all peers, or to null for a cluster that anybody can join'
+      )
     const hasSecret = textIn(variables, 'CLUSTER_SECRET') !== undefined
     const addresses = addressesOf(peers)
     const { changes, doubts } = newConfig(configFileOf(folder), { variables, invitation, profile, addresses, withoutVariables })
@@ -62,7 +63,7 @@ export const initCommand = command({
     const { identity, isNewIdentity, isNewConfig } = isMember
       ? { identity: await identityOf(folder, variables), isNewIdentity: false, isNewConfig: false }
       : await initFolder(folder, changes, { force, variables, mayKeep: invitation === undefined })
-    if (isInContainer(given) && (isNewConfig || isNewIdentity)) await markFreeOfCopies(folder)
+    if (isInContainer(variables) && (isNewConfig || isNewIdentity)) await markFreeOfCopies(folder)
     if (invitation !== undefined) await saveJoinTarget(folder, invitation)
     const written = { folder, id: identity.id, config: configFileOf(folder), identity: identityFileOf(folder), new_identity: isNewIdentity }
     if (json) return printJson(written)
@@ -76,7 +77,7 @@ export const initCommand = command({
     for (const doubt of doubts) printLine(doubt)
     if (changes.cluster?.secret === null)
       printLine(
-        'CLUSTER_SECRET is empty, so anybody who reaches this peer can join the cluster: unset it and run "flotilla init --force" to get a secret'
+        'CLUSTER_SECRET is null, so anybody who reaches this peer can join the cluster: unset it and run "flotilla init --force" to get a secret'
       )
     if (invitation !== undefined) {
       printLine(

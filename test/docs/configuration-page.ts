@@ -47,7 +47,7 @@ export function configurationPage(): string {
       '- A variable overrides the file.',
       '- An empty variable empties a text, a list or a map. For passwords it is an error, and for other types it is ignored.',
       '- `null`, `[]` and `{}` are empty values too.',
-      '- An empty `CLUSTER_SECRET` has an effect only on `flotilla init`: any peer can then join the cluster, as in ipfs-cluster.',
+      '- `flotilla init` refuses an empty `CLUSTER_SECRET`. With `null`, any peer can join the cluster.',
       '- Quotes around the whole value, line ends and a byte-order mark are ignored.',
       '- Items of a list are separated by commas, blanks, semicolons or line ends. Pairs are written as `name:value,name2:value2`. The JSON of the file works too.',
       '- Passwords keep their blanks, quotes and semicolons. Users are separated by commas or line ends.',

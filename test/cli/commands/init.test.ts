@@ -85,17 +85,20 @@ test('with --force the configuration is new, and the identity stays', async () =
   assert.equal(JSON.parse(await readFile(join(folder.path, 'service.json'), 'utf8')).cluster.secret, secret)
 })
 
-test('a CLUSTER_SECRET without a secret makes an open network, and init says so; a later start keeps the secret that there is', async () => {
-  for (const text of ['', '""', 'null']) {
-    await using folder = await temporaryFolder()
-    const { code, out } = await flotilla(['init'], folder, { CLUSTER_SECRET: text })
-    assert.equal(code, 0)
-    assert.match(out, /^CLUSTER_SECRET is empty, so anybody who reaches this peer can join the cluster: .*$/m)
-    const file = join(folder.path, 'service.json')
-    assert.equal((await loadConfig(file, {})).config.cluster.secret, null)
-    assert.doesNotMatch((await flotilla(['init', '-f'], folder)).out, /CLUSTER_SECRET/)
-    assert.equal((await loadConfig(file, { CLUSTER_SECRET: '' })).config.cluster.secret?.reveal().length, 32)
+test('only CLUSTER_SECRET=null makes an open network; an empty variable is refused, or leaves the secret that there is', async () => {
+  await using folder = await temporaryFolder()
+  const file = join(folder.path, 'service.json')
+  for (const text of ['', '""', ' ']) {
+    const { code, err } = await flotilla(['init'], folder, { CLUSTER_SECRET: text })
+    assert.equal(code, 1)
+    assert.match(err, /CLUSTER_SECRET is empty: .*or to null/)
+    await assert.rejects(readFile(file), /ENOENT/)
   }
+  const { out } = await flotilla(['init'], folder, { CLUSTER_SECRET: 'null' })
+  assert.match(out, /^CLUSTER_SECRET is null, so anybody who reaches this peer can join the cluster: .*$/m)
+  assert.equal((await loadConfig(file, {})).config.cluster.secret, null)
+  assert.doesNotMatch((await flotilla(['init', '-f'], folder)).out, /CLUSTER_SECRET/)
+  assert.equal((await loadConfig(file, { CLUSTER_SECRET: '' })).config.cluster.secret?.reveal().length, 32)
 })
 
 test('variables and --peers go into the file', async () => {
