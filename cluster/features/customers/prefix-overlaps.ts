@@ -1,6 +1,6 @@
 /**
  * Finds tokens whose prefixes overlap, and says what that means. A token sees every name that begins with its prefix, so `ann` reaches the
- * pins of `anna`. That is allowed, because a reseller may have customers of its own, but it is usually a mistake.
+ * pins of `anna`. A new token may overlap only at a separator, as `shop/` and `shop/ann/` of a reseller do.
  */
 import type { ListedToken } from '../../../src/api/customers.ts'
 import type { AgreedToken } from '../../state/tables/tokens.ts'
@@ -47,6 +47,20 @@ export class PrefixOverlaps {
     const equal = this.#byPrefix.get(token.prefix) ?? []
     return { ...(warnings.length > 0 && { warnings }), ...(equal.length > 1 && { notes: [sameCustomerNote(equal, token.prefix)] }) }
   }
+}
+
+/** Why `token` may not be added to `others`: two prefixes would overlap in the middle of a word, which nobody intends. */
+export function objectionToPrefix(token: Named, others: readonly Named[]): string | undefined {
+  // A further token of a customer exposes nothing new.
+  if (others.some(({ prefix }) => prefix === token.prefix)) return undefined
+  for (const other of others) {
+    const [outer, inner] = other.prefix.length < token.prefix.length ? [other, token] : [token, other]
+    if (!inner.prefix.startsWith(outer.prefix) || !/[\p{L}\p{N}]$/u.test(outer.prefix) || inner.prefix[outer.prefix.length] === '/')
+      continue
+    const advice = outer === token ? `use "${token.prefix}/"` : `use one that does not begin with "${outer.prefix}"`
+    return `the prefix "${inner.prefix}" of ${inner.name} begins with the prefix "${outer.prefix}" of ${outer.name}, which could then see and remove its pins: ${advice}`
+  }
+  return undefined
 }
 
 export function existingPinsWarning({ name, prefix }: Named, pins: number): string {

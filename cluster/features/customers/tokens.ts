@@ -34,7 +34,7 @@ import { decodeResult, encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { type AgreedToken, digestOf, removingHash, type TokenChange } from '../../state/tables/tokens.ts'
 import { nameTable } from '../names/name-table.ts'
-import { existingNamesWarning, existingPinsWarning, PrefixOverlaps } from './prefix-overlaps.ts'
+import { existingNamesWarning, existingPinsWarning, objectionToPrefix, PrefixOverlaps } from './prefix-overlaps.ts'
 import type { Quotas } from './quotas.ts'
 
 export interface TokensParts {
@@ -99,6 +99,11 @@ export class Tokens {
     const token = checkedToken({ name, hash, may, prefix, expireAt, pinsMax, bytesMax, copiesMax, createdAt, createdBy })
     if (pinset.tokens.byName.size >= tokensMax)
       throw refused(`there are ${tokensMax} tokens: "flotilla token rm" ends those that are not needed`)
+    const objection = objectionToPrefix(
+      token,
+      [...pinset.tokens.byName.values()].filter(other => other.name !== name)
+    )
+    if (objection !== undefined) throw refused(objection)
     const change: TokenChange = copiesMax === undefined ? { verb: 'add', token } : { verb: 'swap', name, basedOn: null, token }
     const { isDone, index } = await this.#change(change, { signal })
     if (!isDone) throw refused(`there is a token ${name} already: "flotilla token rm ${name}" ends it, or choose another name`)

@@ -9,26 +9,29 @@ import { bin, runner, start } from '../../support/command.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
-test('add warns of an overlapping prefix and of existing pins, and ls repeats the overlap once', async () => {
+test('add refuses a prefix that overlaps within a word, warns of other overlaps and of existing pins, and ls repeats the overlap once', async () => {
   const cluster = await testCluster()
   await cluster.addToken('ann', { prefix: 'ann' })
   await cluster.addToken('bob', { prefix: 'bob/' })
-  for (const name of ['annals', 'bob/site']) await cluster.pin(testCid(name), { name })
+  for (const name of ['ann/a/ls', 'bob/site']) await cluster.pin(testCid(name), { name })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
+  await assert.rejects(cluster.addToken('anna', { prefix: 'anna/' }), /"ann" of ann, which could then see.*does not begin with "ann"$/)
+  await assert.rejects(cluster.addToken('bo', { prefix: 'bo' }), /"bob\/" of bob begins with .*: use "bo\/"$/)
+  await cluster.addToken('bo', { prefix: 'bo/' })
   const [anna, ci] = [
-    await run('token', 'add', 'anna', '--prefix', 'anna', '--max-copies', '2'),
+    await run('token', 'add', 'anna', '--prefix', 'ann/a', '--max-copies', '2'),
     await run('token', 'add', 'ci', '--prefix', 'bob/')
   ]
   assert.match(anna.out, /^flotilla_\w+\n$/)
   assert.match(
     anna.err,
-    /^Warning: .*ann sees the pins of anna, can remove them.*\nWarning: 1 existing pin has a name that begins with "anna"/
+    /^Warning: .*ann sees the pins of anna, can remove them.*\nWarning: 1 existing pin has a name that begins with "ann\/a"/
   )
   assert.match(ci.err, /^The tokens bob and ci have the prefix "bob\/", so they are one customer/)
   assert.doesNotMatch(ci.err, /Warning/)
   const { out, err } = await run('token', 'ls')
-  assert.match(out, /^anna +pin +anna +1 .* max 2$/m)
+  assert.match(out, /^anna +pin +ann\/a +1 .* max 2$/m)
   assert.equal(err.match(/^Warning/gm)?.length, 1)
 })
 
