@@ -121,7 +121,7 @@ export const importCommand = command({
       )
       if (isNew && !source.notes.isPartial)
         noteLine('an export has no tokens and no published pinsets: if the old cluster had any, make them again')
-      return
+      return requireAllPages(source.notes)
     }
     await using client = connect(options)
     const possible = await possibleAt(client, asked, source.notes).catch(error => Promise.reject(withAdvice(error, 0, options)))
@@ -131,7 +131,7 @@ export const importCommand = command({
       const steps = source.bytes ? client.importBytes(source.bytes, possible) : client.importPins(source.pins, possible)
       unchanged = (await showProgress(steps, source, options)).unchanged
     }
-    if (possible === asked || unchanged === 0) return
+    if (possible === asked || unchanged === 0) return requireAllPages(source.notes)
     noteLine('existing pins were left as they are, because this peer cannot change only some of their fields: upgrade it, and import again')
     throw new Failed(undefined, { exitCode: incompleteExitCode })
   }
@@ -210,6 +210,12 @@ function printWarnings(notes: SourceNotes): void {
     const which = `${counted(notes.expiring, 'pin')} with an expiry: ${some(notes.expiringFirst, notes.expiring)}`
     noteLine(`the input has ${which}. If that is not intended, run "flotilla pin edit --permanent CID"`)
   }
+}
+
+/** A script may close the account at the service after exit code 0. {@link warnOfMissingPages} gives the reason. */
+function requireAllPages({ hasNextPage, servicePages }: SourceNotes): void {
+  if (hasNextPage || (servicePages && servicePages.listed < servicePages.total))
+    throw new Failed(undefined, { exitCode: incompleteExitCode })
 }
 
 function warnOfMissingPages({ hasNextPage, servicePages }: SourceNotes): void {

@@ -6,7 +6,7 @@
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, isFault } from '../../src/errors.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Pin, StateExport } from '../../src/types.ts'
@@ -34,7 +34,7 @@ const exportCommand = command({
       .option('salvage', { type: 'boolean', default: false, describe: 'As --offline, for a damaged folder: pins may be missing or wrong' })
       .option('consistency', {
         choices: ['local', 'linearizable'] as const,
-        default: 'local' as const,
+        default: 'linearizable' as const,
         describe: 'local: the pins that the contacted peer knows; linearizable: all changes up to now, which needs a majority'
       })
       .example('$0 state export --file pins.ndjson', 'save the list of pins')
@@ -57,7 +57,11 @@ const exportCommand = command({
       return
     }
     await using client = connect(options)
-    await write(await client.exportState({ consistency: options.consistency }), { ...options, target })
+    const exported = await client.exportState({ consistency: options.consistency }).catch(error => {
+      if (options.consistency === 'local' || !(isFault(error, 'no_leader') || isFault(error, 'timeout'))) throw error
+      throw new ClusterError(error.fault, `${error.message}. "--consistency local" exports what this peer has`, { cause: error })
+    })
+    await write(exported, { ...options, target })
     const lacking = await lackingInExport(client)
     if (lacking !== undefined) noteLine(lacking)
     if (await hasDenyRules(client)) noteLine('deny rules are not in the export: "flotilla deny ls --json" lists them')

@@ -192,7 +192,9 @@ test('what a failed or partial call has left in a file is not taken for all pins
   for (const failure of failures)
     assert.match(await tried(`${outputs['state export']}${failure}\n`), /line 10: the call that wrote this has failed: gone; nothing was/)
   assert.match(await tried(await answered('/pins/page?limit=4')), /^the last page in the input has a next one.*\n$/m)
-  assert.match(await tried('{"count":2500,"results":[{"pin":{"cid":"bafkqaaa"}}]}'), /has 2500 pins, and the input lacks 2499 of them/)
+  const { code, err } = await host.run(['state', 'import', '--dry-run'], '{"count":2500,"results":[{"pin":{"cid":"bafkqaaa"}}]}')
+  assert.match(err, /has 2500 pins, and the input lacks 2499 of them/)
+  assert.equal(code, 3)
 })
 
 test('an export says what it lacks: tokens, and the pins outside of the prefix of a token', async () => {

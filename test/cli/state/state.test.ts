@@ -21,6 +21,7 @@ import { examplePin } from '../../support/pins.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
 import { testCluster } from '../../support/test-cluster.ts'
+import { until } from '../../support/until.ts'
 
 // Covers: cli/state, src/pin-files, cluster/stopped-peer.ts
 
@@ -116,6 +117,19 @@ test('an export that is cut off leaves no file', async () => {
   const { code } = await folder.run('state', 'export', '--host', server.url, '--file', join(folder.path, 'pins.ndjson'))
   assert.equal(code, 1)
   assert.deepEqual((await readdir(folder.path)).sort(), ['identity.json', 'service.json'])
+})
+
+test('an export from a peer that may lack changes fails, unless that is asked for', async () => {
+  await using folder = await peerFolder()
+  const cluster = await testCluster({ peers: 3 })
+  await using server = await openTestServer(cluster)
+  await cluster.pin(inline('a'))
+  for (const number of [1, 2]) await cluster.member(number).stop()
+  await until('no peer leads', async () => (await cluster.overview()).leader === null)
+  const { code, out, err } = await folder.run('state', 'export', '--host', server.url)
+  assert.deepEqual([code, out], [1, ''])
+  assert.match(err, /"--consistency local" exports what this peer has/)
+  assert.equal((await folder.run('state', 'export', '--host', server.url, '--consistency', 'local')).code, 0)
 })
 
 test('an export without pins does not replace a backup', async () => {
