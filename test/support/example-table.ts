@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { defineTable, type TableDeclaration } from '../../cluster/state/tables/generic-table.ts'
 
-export const counterDeclaration: TableDeclaration<{ count: number }> = {
+export const counterDeclaration: Omit<TableDeclaration<{ count: number }>, 'restoredRow'> = {
   name: 'counters',
   value: z.object({ count: z.int() }),
   isInBackup: true,

@@ -18,6 +18,8 @@ export interface RowRestoreParts {
   readonly objectionToRow: (table: GenericTable, value: unknown, author: Author | undefined) => string | undefined
 }
 
+const differs: Outcome = { status: 'superseded', detail: 'has another value here, and stays as it is' }
+
 export function savedRows(pinset: RowRestoreParts['pinset']): readonly SavedRow[] {
   return savedTables(pinset).flatMap(table =>
     Array.from(pinset.table(table), ([key, value]): SavedRow => ({ table: table.name, key, value: textOf(value) }))
@@ -35,16 +37,16 @@ export function prepareRow(
   const value = checkedValue(table, saved)
   const run = async (): Promise<Outcome> => {
     const own = pinset.table(table).get(saved.key)
-    if (own !== undefined)
-      return textOf(own) === textOf(value) ? present : { status: 'superseded', detail: 'has another value here, and stays as it is' }
+    const after = table.restoredRow(own, value)
+    if (after === own) return own === undefined || textOf(own) === textOf(value) ? present : differs
     // The ledger's kinds are a released format. A restore completes `list` at its very end, when all rows were offered too.
     const removal = call.removal('list', { createdAt: call.page.takenAt })
-    if (removal) return removal
+    if (removal) return own === undefined ? removal : differs
     if (!capabilities.allows(table)) return conflict('was left out, because not every member has reported that it knows this table')
-    const objection = objectionToRow(table, value, call.options.author)
+    const objection = objectionToRow(table, after, call.options.author)
     if (objection !== undefined) return conflict(`was left out, because ${objection}`)
     if (call.options.isTrial) return restored
-    const isAdded = await rows.change(table, saved.key, before => before ?? value, call.options)
+    const isAdded = await rows.change(table, saved.key, before => (before === own ? after : before), call.options)
     return isAdded ? restored : run()
   }
   return run

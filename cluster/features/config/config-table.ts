@@ -10,7 +10,15 @@ export const configTable = defineTable<StoredConfig>({
   name: 'config',
   value: z.record(z.string(), z.string()),
   isInBackup: true,
-  afterEtcdRestore: 'put back the latest rows'
+  afterEtcdRestore: 'put back the latest rows',
+  // One key that was set before the restore must not cost the others, such as `require_token`. The secret of this cluster may be in invitations
+  // that were revoked, so no backup makes it admit peers.
+  restoredRow(own, saved) {
+    const added = Object.entries(saved).filter(
+      ([path, text]) => own?.[path] === undefined && `${path}=${text}` !== 'flotilla.admission=secret'
+    )
+    return added.length === 0 ? own : { ...own, ...Object.fromEntries(added) }
+  }
 })
 
 /** All keys share one row, so that they are checked and changed together. */

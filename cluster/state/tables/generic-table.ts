@@ -17,9 +17,12 @@ export interface TableDeclaration<Value> {
   /** Whether `flotilla backup` saves and restores the rows. A backup does not encrypt them. */
   readonly isInBackup: boolean
   readonly afterEtcdRestore: AfterEtcdRestore
+  /** The row after the restore of a backup. It returns `own` itself if that stays. By default, a row is restored only if there is none. */
+  restoredRow?(own: Value | undefined, saved: Value): Value | undefined
 }
 
-export type GenericTable<Value = unknown> = Table<GenericRows<Value>, Value, RowChange<Value>>
+export type GenericTable<Value = unknown> = Table<GenericRows<Value>, Value, RowChange<Value>> &
+  Required<Pick<TableDeclaration<Value>, 'restoredRow'>>
 
 /** The values by key. Their order differs between peers. */
 export interface GenericRows<Value> extends ReadonlyMap<string, Value> {
@@ -48,7 +51,7 @@ export const valueBytesMax = 16 << 10
 
 /** Declares a table. List it in `features/features.ts`, read it with `pinset.table`, and change it with `core.rows.change`. */
 export function defineTable<Value extends NonNullable<unknown>>(declaration: TableDeclaration<Value>): GenericTable<Value> {
-  const { name, isInBackup, afterEtcdRestore } = declaration
+  const { name, isInBackup, afterEtcdRestore, restoredRow = (own, saved) => own ?? saved } = declaration
   if (!/^[a-z][a-z0-9-]*$/.test(name)) throw new Error(`the name of the table "${name}" may have only a-z, digits and hyphens`)
   const row: RowFormat<Value> = {
     prefix: `${genericPrefix}${name}/`,
@@ -62,6 +65,7 @@ export function defineTable<Value extends NonNullable<unknown>>(declaration: Tab
     name,
     isInBackup,
     afterEtcdRestore,
+    restoredRow,
     operation: operationFormatOf(declaration),
     row,
     cache: {

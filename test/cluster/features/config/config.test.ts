@@ -194,6 +194,18 @@ test('a backup has the settings, and their restore does not lock its caller out'
   assert.deepEqual(await agreedOn(fresh), ['flotilla.require_token=true', 'flotilla.scrub_interval=168h0m0s'])
 })
 
+test('a restore adds the keys that a new cluster has not set, never lets the secret admit peers, and brings back no key that was unset', async () => {
+  const [saved, fresh] = [await testCluster(), await testCluster()]
+  await saved.changeConfig({ set: { admission: 'secret', pin_wait: 'all', scrub_interval: '7d' } })
+  const pages = await collect(saved.saveState())
+  await saved.changeConfig({ unset: ['pin_wait'] })
+  await fresh.changeConfig({ set: { scrub_interval: '1d' } })
+  await fresh.invite()
+  for (const page of pages) for (const cluster of [saved, fresh]) await cluster.restoreState(page)
+  assert.deepEqual(await agreedOn(fresh), ['flotilla.admission=invitation', 'flotilla.pin_wait=all', 'flotilla.scrub_interval=24h0m0s'])
+  assert.deepEqual(await agreedOn(saved), ['flotilla.admission=secret', 'flotilla.scrub_interval=168h0m0s'])
+})
+
 test('the commands show each value with its source', async () => {
   await using server = await openTestServer(await testCluster({ files: [{ flotilla: { pin_wait: 'all' } }] }))
   const run = runner(server.url)
