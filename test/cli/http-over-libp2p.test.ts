@@ -12,6 +12,7 @@ import { TestHosts } from '../support/hosts.ts'
 import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
 import { examplePin } from '../support/pins.ts'
 import { collect, streamOf } from '../support/stream.ts'
+import { until } from '../support/until.ts'
 
 // Covers: cli/connection.ts, cli/http-client.ts, cluster/net
 
@@ -50,8 +51,14 @@ test('ipfs-cluster-ctl reaches a peer by its port for peers with the secret, old
   assert.equal((await ctl(a, news, 'version')).code, 0)
   for (const secret of [old, randomBytes(32).toString('hex')]) assert.notEqual((await ctl(a, secret, 'version')).code, 0)
 
-  // An invitation contains the secret.
+  // An invitation contains the secret. Without a Kubo, the wait keeps its connection in use.
+  const awaited = inline('awaited')
+  const waiting = ctl(a, news, `pin add --wait --wait-timeout 30s ${awaited}`)
+  await until('the call waits', () => client.allocation(awaited).catch(() => undefined))
   await client.revokeInvitation((await client.invite()).id)
+  const { code, out, err } = await waiting
+  assert.notEqual(code, 0)
+  assert.doesNotMatch(out + err, /deadline exceeded/)
   assert.notEqual((await ctl(a, news, 'version')).code, 0)
 })
 

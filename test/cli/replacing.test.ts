@@ -22,6 +22,7 @@ test('a machine that was off while both others were replaced finds back by itsel
   const [a, b, c, d, e] = world.hosts as [TestHost, TestHost, TestHost, TestHost, TestHost]
   await a.run('flotilla init')
   await a.start()
+  await a.run('flotilla config set admission=secret')
   const { out: invitation } = await a.run('flotilla peers add')
   const join = async (host: TestHost, others: readonly TestHost[]) => {
     await host.run('flotilla init --join -', { stdin: invitation })

@@ -6,6 +6,9 @@ import { test } from 'node:test'
 import { root } from './declarations.ts'
 import { commandsIn, exportsIn, lossesOf, openApiIn } from './surface.ts'
 
+/** Each has an upgrade step in the changelog. Empty this at a release. */
+const intended = ['flotilla state export > --consistency > default was "local", and is "linearizable"']
+
 for (const [what, file, read] of [
   ['OpenAPI operation or schema', 'openapi.json', openApiIn],
   ['command or flag', 'commands.json', commandsIn],
@@ -13,7 +16,10 @@ for (const [what, file, read] of [
 ] as const) {
   test(`no ${what} of the last release is lost or changed`, async () => {
     const recorded: unknown = JSON.parse(readFileSync(join(import.meta.dirname, 'recorded', file), 'utf8'))
-    assert.deepEqual(lossesOf(recorded, await read(root)), [])
+    assert.deepEqual(
+      lossesOf(recorded, await read(root)).filter(loss => !intended.includes(loss)),
+      []
+    )
   })
 }
 

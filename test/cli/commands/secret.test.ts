@@ -99,6 +99,7 @@ test('the secret is replaced while pins are added and peers restart, and then th
   await d.run('flotilla init', { variables: { CLUSTER_SECRET: old } })
   await assert.rejects(d.start('--bootstrap', a.address), /cannot join: .* it has another secret/)
   await writeFile(fileOf(d), (await textOf(d)).replace(old, news))
+  await a.run('flotilla config set admission=secret')
   await d.start('--bootstrap', a.address)
   for (const host of [a, b, c]) {
     await host.kill()

@@ -21,7 +21,6 @@ import { examplePin } from '../../support/pins.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { collect } from '../../support/stream.ts'
 import { testCluster } from '../../support/test-cluster.ts'
-import { until } from '../../support/until.ts'
 
 // Covers: cli/state, src/pin-files, cluster/stopped-peer.ts
 
@@ -125,7 +124,6 @@ test('an export from a peer that may lack changes fails, unless that is asked fo
   await using server = await openTestServer(cluster)
   await cluster.pin(inline('a'))
   for (const number of [1, 2]) await cluster.member(number).stop()
-  await until('no peer leads', async () => (await cluster.overview()).leader === null)
   const { code, out, err } = await folder.run('state', 'export', '--host', server.url)
   assert.deepEqual([code, out], [1, ''])
   assert.match(err, /"--consistency local" exports what this peer has/)
