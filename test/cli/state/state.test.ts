@@ -118,6 +118,18 @@ test('an export that is cut off leaves no file', async () => {
   assert.deepEqual((await readdir(folder.path)).sort(), ['identity.json', 'service.json'])
 })
 
+test('an export from a peer that may lack changes fails, unless that is asked for', async () => {
+  await using folder = await peerFolder()
+  const cluster = await testCluster({ peers: 3 })
+  await using server = await openTestServer(cluster)
+  await cluster.pin(inline('a'))
+  for (const number of [1, 2]) await cluster.member(number).stop()
+  const { code, out, err } = await folder.run('state', 'export', '--host', server.url)
+  assert.deepEqual([code, out], [1, ''])
+  assert.match(err, /"--consistency local" exports what this peer has/)
+  assert.equal((await folder.run('state', 'export', '--host', server.url, '--consistency', 'local')).code, 0)
+})
+
 test('an export without pins does not replace a backup', async () => {
   await using folder = await peerFolder()
   await using server = await openTestServer(await testCluster())
