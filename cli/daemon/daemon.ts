@@ -3,6 +3,7 @@
 import { mkdir } from 'node:fs/promises'
 import { flushCompileCache } from 'node:module'
 import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
 import type { Peer } from '../../cluster/peer.ts'
 import { messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
@@ -242,7 +243,7 @@ async function runPeer(
         observeConsensus: observer => peer.observeConsensus(observer),
         onCertificate: certificate => peer.noteCertificate(certificate),
         serveHttp: servesMembersPort(config)
-          ? accept => peer.serveHttp(socket => (isStillServed() ? accept(socket) : socket.destroy()))
+          ? accept => peer.serveHttp(socket => (isStillServed() ? accept(closedUnless(isStillServed, socket)) : socket.destroy()))
           : undefined
       },
       servers
@@ -284,3 +285,9 @@ async function leave(peer: Peer, log: Log): Promise<void> {
 
 /** Limit for leaving at a shutdown. Pins that other peers have taken over by then stay with them. */
 const leaveMs = 20_000
+
+/** Closes the socket once it is no longer served, because a client could otherwise keep it open for ever. */
+function closedUnless(isServed: () => boolean, socket: Duplex): Duplex {
+  const check = setInterval(() => isServed() || socket.destroy(), 1_000).unref()
+  return socket.once('close', () => clearInterval(check))
+}

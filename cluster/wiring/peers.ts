@@ -83,6 +83,7 @@ export function buildPeers(
     pinset
   })
   const duties = new MachineDuties({ consensus, pinset, time, emit, requireState })
+  const isSecretEnough = () => lower.features.parts.hooks.policy().admission === 'secret'
   const invitations = new Invitations({
     self,
     consensus,
@@ -90,8 +91,9 @@ export function buildPeers(
     nowMs,
     time,
     isAlive: peer => roster.isAlive(peer),
-    // One member that requires invitations is enough, whichever peer leads.
-    isInvitationNeeded: () => settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly),
+    // One member that requires invitations is enough, whichever peer leads. Their reports lag behind a setting for the cluster.
+    isInvitationNeeded: () => !isSecretEnough() && (settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly)),
+    isSecretEnough,
     requireState
   })
   const lastCopies = (peer: PeerId, options: LastCopiesOptions) => {

@@ -7,6 +7,9 @@ import type { Port } from '../../src/types.ts'
 import type { Authentication, Unauthorized } from './auth.ts'
 import { loginNeeded, type TrustedCallers } from './trusted-callers.ts'
 
+/** How often a running transfer is checked for a revocation. */
+export const revocationCheckMs = 2_000
+
 const tokenNeeded = 'unauthorized: this port needs a token (flotilla.require_token)'
 
 interface CallersParts {
@@ -74,6 +77,12 @@ export class RequestCallers {
    * @param api the unrestricted cluster, for servers that accept no tokens
    */
   async of(request: IncomingMessage, api: ClusterApi): Promise<Caller> {
+    const caller = await this.#callerOf(request, api)
+    if (request.headers['content-type']?.includes('boundary=')) endIfRevoked(request, caller)
+    return caller
+  }
+
+  async #callerOf(request: IncomingMessage, api: ClusterApi): Promise<Caller> {
     const { authentication, access, port } = this.#parts
     const owner = this.#tokenOwners.get(request)
     if (owner !== undefined) return owner
@@ -97,6 +106,14 @@ export class RequestCallers {
     const { authorization } = request.headers
     return this.#tokenOwners.has(request) ? tokenIn(authorization) : this.#parts.authentication.tokenFor(authorization)
   }
+}
+
+/** An upload stores blocks long before its pin is checked, so it ends as if its client had left. */
+function endIfRevoked(upload: IncomingMessage, { isRevoked }: Caller): void {
+  const timer = setInterval(() => {
+    if (upload.complete || upload.socket.destroyed) clearInterval(timer)
+    else if (isRevoked?.()) upload.socket.destroy()
+  }, revocationCheckMs).unref()
 }
 
 function addressOf({ socket }: IncomingMessage): string {

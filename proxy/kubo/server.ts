@@ -20,6 +20,7 @@ import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { type AccessRule, authorizationOf } from '../../src/secret.ts'
 import { graceBytes } from '../http/api-server.ts'
+import { revocationCheckMs } from '../http/callers.ts'
 import { HostNames } from '../http/host-names.ts'
 import { RefusedSecrets, type SecretMetrics } from '../http/refused-secrets.ts'
 import { reverseProxyOf } from '../http/reverse-proxy.ts'
@@ -155,6 +156,8 @@ class IpfsProxy implements OpenServer {
   readonly #subscriptions = new DisposableStack()
   readonly #servers: Server[] = []
   readonly #connections = new Set<Connection>()
+  /** By client: whether the caller that was let in last has lost its access. */
+  readonly #isRevoked = new WeakMap<Socket, () => boolean>()
 
   constructor({ api, access, content, failover: cluster, uploads, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
     const clock = systemClock
@@ -235,13 +238,12 @@ class IpfsProxy implements OpenServer {
 
   #accept(client: Socket): void {
     const ports: Ports = { proxy: client.localPort ?? null, kubo: this.#upstream.port }
-    const address = client.remoteAddress ?? ''
-    const decide = (head: RequestHead) => this.#admit(head, client, ports, () => this.#decide(head, { ports, address }))
+    const decide = (head: RequestHead) => this.#admit(head, client, ports, () => this.#decide(head, client, { ports }))
     const retry = (head: RequestHead, error: Error) => {
       // A read that was stopped for lack of space would fill the next member too.
       if (isFault(error, 'refused')) return undefined
       // The request was admitted before it went to Kubo.
-      const decision = relayableCall(head) && this.#decide(head, { ports, address, outage: this.#upstream.unreachable(error) })
+      const decision = relayableCall(head) && this.#decide(head, client, { ports, outage: this.#upstream.unreachable(error) })
       return decision?.kind === 'serve' ? decision.serve : undefined
     }
     this.#open({ client, decide, retry })
@@ -264,7 +266,14 @@ class IpfsProxy implements OpenServer {
       onFailure: error => this.#log.error({ err: error, reason: messageOf(error) }, 'kubo call failed')
     })
     this.#connections.add(connection)
-    client.once('close', () => this.#connections.delete(connection))
+    // A call such as `log/tail` or an upload can last for ever.
+    const check = setInterval(() => {
+      if (!connection.isIdle && this.#isRevoked.get(client)?.()) connection.destroy()
+    }, revocationCheckMs).unref()
+    client.once('close', () => {
+      clearInterval(check)
+      this.#connections.delete(connection)
+    })
   }
 
   /** A call that has passed to Kubo has failed, or has stalled. */
@@ -309,7 +318,8 @@ class IpfsProxy implements OpenServer {
     return refuse(403, reason)
   }
 
-  #decide(head: RequestHead, { ports, address, outage }: Pick<Client, 'ports' | 'address' | 'outage'>): Decision {
+  #decide(head: RequestHead, socket: Socket, { ports, outage }: Pick<Client, 'ports' | 'outage'>): Decision {
+    const address = socket.remoteAddress ?? ''
     const path = requestPathOf(head.target)
     // The path only: the query may hold secrets.
     this.#log.debug({ method: head.method, path }, 'kubo call')
@@ -319,6 +329,7 @@ class IpfsProxy implements OpenServer {
     if (caller instanceof ClusterError) return this.#denyToken(caller)
     const denial = caller === undefined ? this.#checkSecret(head, path) : undefined
     if (denial !== undefined) return denial
+    this.#isRevoked.set(socket, caller?.isRevoked ?? (() => this.#isTokenRequired && !this.#secrets.isOn))
     const client = { path, ports, caller, address, outage }
     // A token may use these commands for names of the cluster, although it may not pass them to Kubo.
     const named = path === undefined ? undefined : this.#nameCall(head, path, caller)

@@ -77,6 +77,7 @@ import type { Call, HttpCalls } from './calls.ts'
 import { bytesOfJson, DeclaredClient, isDone } from './declared-client.ts'
 import { type Deployed, type DeployOptions, deploy } from './deploy.ts'
 import { type FeedNews, resumingFeed } from './resuming-feed.ts'
+import { isLeftOut } from './site-files.ts'
 import type { UploadProgress } from './transport.ts'
 
 /** CIDs in one request, so that its head fits into the 4 KiB that a peer accepts. */
@@ -305,8 +306,9 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
    * @throws ClusterError as {@link setName} and {@link add}. The name is then unchanged, unless the code is `outcome_unknown`
    */
   async deploy(name: string, files: Iterable<FileToAdd>, options: DeployOptions = {}): Promise<Deployed> {
+    const isPublished = ({ path }: FileToAdd) => !path.split('/').some(part => isLeftOut(part, { hidden: true }))
     // Kubo needs the files of a folder in a row.
-    const sorted = [...files].sort((one, other) => (one.path < other.path ? -1 : 1))
+    const sorted = [...files].filter(isPublished).sort((one, other) => (one.path < other.path ? -1 : 1))
     if (sorted.length === 0) throw invalid('the site has no files: build it first, or choose another folder')
     await refusePasswords(sorted, async ({ content }) => new Uint8Array(await content.arrayBuffer()))
     const onProgress = (sent: UploadProgress) => options.onProgress?.({ step: 'upload', ...sent })

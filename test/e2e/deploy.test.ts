@@ -89,7 +89,7 @@ test('odd file names are served, secrets are not, and a browser gets the same CI
   await utimes(join(folder, 'index.html'), 0, 0)
   const again = await deployed(folder, '--name', 'odd', '--domain', 'odd.example')
   assert.deepEqual([again.cid, again.new_version, again.versions.length, again.dns], [first.cid, false, 1, []])
-  const dropped = paths.toReversed().map(path => ({ path, content: new Blob([files[path] ?? '']) }))
+  const dropped = [...paths.toReversed(), '.env', '.git/config'].map(path => ({ path, content: new Blob([files[path] ?? '']) }))
   assert.equal((await client.deploy('odd', dropped)).isNewVersion, false)
   assert.deepEqual(await requestsFor(first.cid), ['odd'])
   assert.deepEqual(await Array.fromAsync(client.trash()), [])

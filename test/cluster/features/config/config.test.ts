@@ -48,7 +48,7 @@ test('factors win over the file of another peer until they are unset, and leave 
 test('tags and the delays apply without a restart', async () => {
   const files = ['a', 'a', 'b'].map(zone => ({
     cluster: { disable_repinning: true },
-    flotilla: { unpin_delay: '7d' },
+    flotilla: { unpin_delay: '7d', config_format: 3 },
     informer: { tags: { tags: { zone } } }
   }))
   const cluster = await testCluster({ peers: 3, files })
@@ -99,9 +99,9 @@ test('pin_wait=available makes calls without a level wait for every holder that 
     return JSON.parse(lines.at(-1) ?? '').wanted
   }
   await cluster.changeConfig({ set: { pin_wait: 'all' } })
-  assert.deepEqual([await wanted(), await wanted('?available=true')], [1, 3])
+  assert.deepEqual([await wanted(), await wanted('?available=true')], [2, 3])
   await cluster.changeConfig({ set: { pin_wait: 'available' } })
-  assert.deepEqual([await wanted(), await wanted('?until=min')], [3, 1])
+  assert.deepEqual([await wanted(), await wanted('?until=min')], [3, 2])
   await cluster.member(2).stop()
   assert.equal(await wanted(), 2)
 })

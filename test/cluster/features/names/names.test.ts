@@ -237,14 +237,14 @@ for (const engine of ['raft', 'etcd'] as const)
     })
 
     test('a token gets no key under a longer prefix, changes no tracked name, and is made with a warning about existing names', async () => {
-      const [outer, inner] = [await holder('acme', { prefix: 'acme' }), await holder('acme2', { prefix: 'acme2/' })]
+      const [outer, inner] = [await holder('acme', { prefix: 'acme' }), await holder('acme2', { prefix: 'acme/2/' })]
       const { id } = await set(inner, 'site', 'A')
-      for (const given of ['acme2/site', id ?? '']) {
+      for (const given of ['acme/2/site', id ?? '']) {
         await assert.rejects(outer.exportName(given), { code: 'unauthorized' })
         await assert.rejects(outer.removeName(given, { forgetsKey: true }), { code: 'unauthorized' })
       }
       await inner.exportName('site')
-      await peer().trackName('acme2/mirror', '/ipns/books.example' as IpfsPath)
+      await peer().trackName('acme/2/mirror', '/ipns/books.example' as IpfsPath)
       await assert.rejects(inner.changeName('mirror', { keep: 50 }), /only an administrator can change the tracked name/)
       await set(peer(), 'books', 'B')
       await peer().removeName('books')
