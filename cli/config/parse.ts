@@ -20,6 +20,8 @@ export interface ParsedConfig {
   readonly ignored: readonly string[]
   /** Sentences about valid values that probably do not do what their author wanted. */
   readonly doubts: readonly string[]
+  /** Neither the file nor a variable has `cluster.secret`, not even an empty one. */
+  readonly lacksSecret: boolean
 }
 
 const byPath = new Map(configKeys.map(key => [key.row.path, key]))
@@ -73,7 +75,9 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
     .map(
       ({ row, value, choice }) => `${file}: ${row.path} is ${value}, as init has written it, so it is ignored: if you want that, ${choice}`
     )
-  return { config, ignored, doubts: [...doubtsOf(values, { origin, variables }), ...unchosen, ...checkPorts(config, origin)] }
+  const doubts = [...doubtsOf(values, { origin, variables }), ...unchosen, ...checkPorts(config, origin)]
+  const secretKey = keyOf(rows.cluster.secret)
+  return { config, ignored, doubts, lacksSecret: !found.values.has(secretKey) && !set.has(secretKey) }
 }
 
 function keyOf({ path }: Row<unknown>): ConfigKey {

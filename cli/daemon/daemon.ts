@@ -5,11 +5,12 @@ import { flushCompileCache } from 'node:module'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import type { Peer } from '../../cluster/peer.ts'
-import { messageOf } from '../../src/errors.ts'
+import { cannotStart, messageOf } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { diskFaultOf } from '../../src/runtime/disk-fault.ts'
 import { aborted } from '../../src/runtime/lifetime.ts'
 import { type Log, openLog } from '../../src/runtime/log.ts'
+import { isLocalOnly } from '../../src/text/address.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import type { Multiaddr } from '../../src/types.ts'
 import { command } from '../command.ts'
@@ -60,7 +61,11 @@ function addressesIn(words: string): readonly Multiaddr[] {
 /** Returns after a signal to stop, or when the peer has left. @throws if the peer cannot start or go on */
 async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Promise<void> {
   const folder = peerFolder()
-  const { config, ignored, doubts } = await loadConfig(configFileOf(folder))
+  const { config, ignored, doubts, lacksSecret } = await loadConfig(configFileOf(folder))
+  if (lacksSecret && !config.cluster.listenMultiaddress.every(isLocalOnly))
+    throw cannotStart(
+      `${configFileOf(folder)} has no cluster.secret, so anybody could join: set it to the output of "openssl rand -hex 32", the same for all peers, or to "" for an open network`
+    )
   const identity = await identityOf(folder)
   const invitedBy = bootstrap.length === 0 ? await joinTargetOf(folder) : undefined
   const log = openLog({ level: config.flotilla.logLevel, name: config.cluster.peername })

@@ -74,6 +74,14 @@ describe('mistakes', () => {
   const secretOf = async () => JSON.parse(await readFile(join(cluster.peer(0).dir, 'service.json'), 'utf8')).cluster.secret as string
   const bootstrap = () => `/ip4/127.0.0.1/tcp/${cluster.basePort + 2}`
 
+  test('a file without a secret starts no peer that other machines can reach', async () => {
+    const variables = await init('no-secret', await secretOf())
+    await writeFile(join(variables.FLOTILLA_PATH ?? '', 'service.json'), '{}')
+    const { code, said } = await flotilla(['daemon'], variables)
+    assert.equal(code, 1)
+    assert.match(said, /has no cluster.secret, so anybody could join/)
+  })
+
   // Evidence for: A wrong secret; RS12
   test('a wrong secret: the newcomer ends with a sentence that says so, and shows no secret', async () => {
     const wrong = '11'.repeat(32)
