@@ -3,15 +3,16 @@
  * answers for its own Kubo.
  */
 
-import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import type { CollectOptions, RepositoriesOptions, Which } from '../../src/api/core.ts'
 import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { merged } from '../../src/runtime/merged.ts'
 import type { Collected, PeerId, RepositorySize } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { type Caller, converted, endpoint, tuple } from '../net/endpoint.ts'
+import { polledItems } from '../net/polled-streams.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { GarbageCollector } from './garbage-collector.ts'
 import { type GcSessions, garbageEndpoint } from './gc-sessions.ts'
@@ -41,8 +42,6 @@ const restLeftMsMin = 2_000
 const completedRestMsMax = 300_000
 /** The longest rest after a count that was aborted. Kubo may only have hung for a moment, and the last result would soon be out of date. */
 const abortedRestMsMax = 30_000
-/** A call about a running garbage collection is answered after this time, even if nothing was removed. */
-const waitMs = 2_000
 /** A Kubo makes no pins while it collects, which may take hours. So only this share of them does at a time. */
 const collectingShare = 1 / 4
 
@@ -161,30 +160,5 @@ export function collectingMax(members: number): number {
 
 /** Calls the peer repeatedly, each time for what was removed since the last call. The peer stops the collection if no more calls come. */
 async function* collectRemotely(rpc: Caller, peer: PeerId, { signal }: Abortable): AsyncIterable<Omit<Collected, 'peer'>> {
-  const run = randomBytes(8).toString('hex')
-  for (let isFirst = true; ; isFirst = false) {
-    const { items, isOver } = await garbageEndpoint.call(rpc, peer, { run, isFirst, waitMs }, { signal })
-    yield* items
-    if (isOver) return
-  }
-}
-
-/** Merges several streams in the order in which items come. Reads at most one item ahead from each. */
-async function* merged<T>(peers: readonly PeerId[], open: (peer: PeerId) => AsyncGenerator<T, void, undefined>): AsyncIterable<T> {
-  const streams = peers.map(open)
-  const step = async (stream: AsyncGenerator<T, void, undefined>) => ({ stream, next: await stream.next() })
-  const waiting = new Map(streams.map(stream => [stream, step(stream)]))
-  try {
-    while (waiting.size > 0) {
-      const { stream, next } = await Promise.race(waiting.values())
-      if (next.done) waiting.delete(stream)
-      else {
-        waiting.set(stream, step(stream))
-        yield next.value
-      }
-    }
-  } finally {
-    for (const step of waiting.values()) step.catch(() => {})
-    await Promise.allSettled(streams.map(stream => stream.return()))
-  }
+  for await (const items of polledItems(poll => garbageEndpoint.call(rpc, peer, poll, { signal }))) yield* items
 }

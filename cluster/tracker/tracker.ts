@@ -34,6 +34,7 @@ import { Scheduler, type SchedulerSettings } from './scheduler.ts'
 import { BlockRepairer, type BlockRepairerParts } from './scrub/block-repairer.ts'
 import { CheckQueue } from './scrub/check-queue.ts'
 import { LossCheck } from './scrub/loss-check.ts'
+import { type CheckRequest, RequestedCheck } from './scrub/requested-check.ts'
 import { Scrubber, type ScrubberParts } from './scrub/scrubber.ts'
 import { SpaceGuard, type SpaceGuardParts } from './space-guard.ts'
 import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted, WantedVersion } from './tracker-api.ts'
@@ -619,6 +620,20 @@ export class KuboTracker implements Tracker {
     for (const { cid } of failed) this.#scheduler.dispatch(cid, { type: 'recover' })
     this.#reconciler.requestSweep()
     return failed.length
+  }
+
+  /** See {@link RequestedCheck}. A check of all copies begins like {@link recover}. */
+  async check(request: CheckRequest): Promise<void> {
+    if (request.cid === null) await this.recover()
+    const parts = {
+      ...this.#parts,
+      scrubber: this.#scrubber,
+      tracker: this,
+      operationOf: (cid: Cid) => this.#scheduler.operations.get(cid),
+      retry: (cid: Cid) => this.#retry(cid),
+      whySuspended: () => this.#whySuspended
+    }
+    await new RequestedCheck(parts, request).run()
   }
 
   scrubAll(): void {

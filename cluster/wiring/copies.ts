@@ -6,6 +6,7 @@ import { type HeldContent, type MeasureOptions, sizesAtHolders } from '../copies
 import { serveLocalCopies } from '../copies/local-copies.ts'
 import { LostPins } from '../copies/lost-pins.ts'
 import { serveMissingBytes } from '../copies/missing-bytes.ts'
+import { PinChecks } from '../copies/pin-checks.ts'
 import { PinRecovery } from '../copies/pin-recovery.ts'
 import { Renewals } from '../copies/renewals.ts'
 import { PinStatuses } from '../copies/status.ts'
@@ -41,6 +42,7 @@ export function buildCopies(
   const statuses = new PinStatuses({ ...reader, extendSet: cid => pins.sets.extend('unpins', cid) })
   const recovery = new PinRecovery({ rpc, pinset, tracker, statuses, members })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
+  const checks = new PinChecks({ ...reader, rpc, tracker, statuses, readBarrier, tasks })
   const grace = new HolderGrace({
     longFetchesOf: peer => (peer === self ? tracker.partial.reportSection : monitor.of(peer)?.report.longFetches) ?? [],
     dutyOf: peer => duties.of(peer),
@@ -87,6 +89,7 @@ export function buildCopies(
     view,
     statuses,
     recovery,
+    checks,
     replacer,
     failover,
     grace,
@@ -100,6 +103,7 @@ export function buildCopies(
       ipfs.subscriptions.use(distances.start())
       verifier.start()
       recovery.start()
+      checks.start()
       repositories.start()
       ipfs.subscriptions.use(reported.watchReports())
       ipfs.subscriptions.use(failover.start())

@@ -147,6 +147,10 @@ export function coreApi(core: Core): CoreApi & StopPlanApi & ReplicationApi & Pi
       return recovery.cancel(cid, options)
     },
     recoverAll: options => recovery.all(options),
+    async *checkPins(options) {
+      requireState()
+      yield* core.copies.checks.check(options)
+    },
     events: options => events.all(options),
     repositories: options => repositories.sizes(options),
     collectGarbage: options => {

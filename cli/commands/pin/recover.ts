@@ -1,42 +1,114 @@
 /** `flotilla pin recover` makes the peers check the blocks of pins and fetch missing ones; `pin cancel` makes them stop fetching. */
 
 import { pinStatusToJson } from '../../../src/api/json/pins.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { ClusterError, refused } from '../../../src/errors.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
+import { Recent } from '../../../src/runtime/recent.ts'
+import { formatSize } from '../../../src/text/size.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { Cid, PinStatus } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
-import { printJson, printLine, printLines } from '../../output.ts'
+import { noteLine, ProgressLine, printJson, printLine, printLines } from '../../output.ts'
 import { describeStatus } from './status.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
+/** Between two lines of progress in a log, which has no progress line. */
+const loggedProgressMs = 30_000
+const shownMax = 100_000
+
 export const pinRecoverCommand = command({
   command: 'recover [cids..]',
-  describe: 'Check the blocks of pins now, and fetch missing ones',
+  describe: 'Read every block of pins on their holders, and repair what is damaged',
   builder: parser =>
     parser
       .positional('cids', {
         type: 'string',
         array: true,
-        describe: 'Pins to check; without any, all pins are checked in the background; - reads a list from stdin'
+        describe: 'Pins to check; without any, all pins; - reads a list from stdin'
       })
       .example('$0 pin recover bafybei…', 'prints the status when every holder has checked its copy')
-      .example('$0 status --filter error --json | $0 pin recover -', 'checks all failed pins'),
+      .example('$0 status --filter error --json | $0 pin recover -', 'checks all failed pins')
+      .epilogue('The exit code is 0 only if every holder has read its copies, and they are intact or were repaired.'),
   handler: ({ cids = [], ...options }) => recoverPins(cids, options)
 })
 
 export async function recoverPins(args: readonly string[], options: CommonOptions): Promise<void> {
   await using input = await inputItems(args, { parseArgument: typedCid, parseList: cidsInFile })
   await using client = connect(options)
-  const show = statusPrinter(options)
-  if (input.count > 0)
-    return await forEachItem(input, { call: cid => withUnpinnedHint(client, client.recover(cid), input), show, json: options.json })
-  let count = 0
-  for await (const status of client.recoverAll({ scrub: 'full' })) show(status, count++)
-  if (options.json) return
-  if (count > 0) printLine()
-  printLine('Every peer now checks all of its pins. "flotilla status" shows when they were last checked, and how many failed.')
+  using checks = new Checks(client)
+  const print = statusPrinter(options)
+  const show = (status: PinStatus, position: number): void => {
+    checks.line.clear()
+    print(status, position)
+  }
+  if (args.length > 0) {
+    const call = async (cid: Cid): Promise<PinStatus> => {
+      await withUnpinnedHint(client, checks.run(cid), input)
+      return client.status(cid)
+    }
+    await forEachItem(input, { call, show, json: options.json })
+  } else {
+    // Each holder names a pin that fails.
+    const shown = new Recent<Cid, true>(shownMax)
+    let position = 0
+    await checks.run(undefined, async cid => {
+      if (shown.get(cid)) return
+      shown.set(cid, true)
+      show(await client.status(cid), position++)
+    })
+  }
+  checks.line.clear()
+  if (checks.hasFailed) throw refused('not every copy was read and found intact')
+  if (args.length === 0 && !options.json) printLine(`All copies are intact: ${checks.progress}.`)
+}
+
+/** Runs checks, shows their common progress, and names each failure on stderr. */
+class Checks implements Disposable {
+  readonly line = new ProgressLine()
+  hasFailed = false
+  readonly #client: FlotillaClient
+  readonly #totals = { copies: 0, bytes: 0 }
+  #loggedMs = performance.now()
+
+  constructor(client: FlotillaClient) {
+    this.#client = client
+  }
+
+  get progress(): string {
+    const { copies, bytes } = this.#totals
+    return `${copies} ${copies === 1 ? 'copy' : 'copies'} checked, ${formatSize(bytes)} read`
+  }
+
+  async run(cid: Cid | undefined, onFailedPin?: (cid: Cid) => Promise<void>): Promise<void> {
+    let last = { copies: 0, bytes: 0, done: false }
+    for await (const next of this.#client.checkPins({ cid })) {
+      this.#totals.copies += next.copies - last.copies
+      this.#totals.bytes += next.bytes - last.bytes
+      last = next
+      for (const { cid, peer, peerName, error } of next.failures) {
+        this.hasFailed = true
+        this.line.clear()
+        noteLine(`${cid ?? 'the copies'} on ${peerName || peer}: ${error}`)
+        if (cid !== null) await onFailedPin?.(cid)
+      }
+      this.#showProgress()
+    }
+    if (!last.done) throw new ClusterError({ code: 'peer_unreachable', peer: null }, 'the check has ended without a result: run it again')
+  }
+
+  [Symbol.dispose](): void {
+    this.line.clear()
+  }
+
+  #showProgress(): void {
+    this.line.show(this.progress)
+    if (process.stderr.isTTY || performance.now() < this.#loggedMs + loggedProgressMs) return
+    this.#loggedMs = performance.now()
+    noteLine(this.progress)
+  }
 }
 
 export const pinCancelCommand = command({

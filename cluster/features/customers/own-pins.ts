@@ -5,7 +5,7 @@
 
 import type { ListOptions, ReadOptions, TokenScope } from '../../../src/api/call-options.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
-import type { AgreedPin, PinCall, StatusesOptions } from '../../../src/api/core.ts'
+import type { AgreedPin, CheckOptions, CheckProgress, PinCall, StatusesOptions } from '../../../src/api/core.ts'
 import { underPrefix } from '../../../src/api/customers.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../src/api/feed.ts'
 import { pagesOf } from '../../../src/api/pin-page.ts'
@@ -126,6 +126,19 @@ export class OwnPins implements Partial<ClusterApi> {
   async *recoverAll(options: { local?: boolean | undefined } & Abortable = {}): AsyncIterable<PinStatus> {
     const failed = ['pin_error', 'unexpectedly_unpinned'] as const
     for await (const { cid } of this.statuses({ ...options, filter: failed })) yield this.recover(cid, options)
+  }
+
+  async *checkPins({ cid, signal }: CheckOptions = {}): AsyncIterable<CheckProgress> {
+    let before = { copies: 0, bytes: 0 }
+    const pins = cid === undefined ? this.allocations({ signal }) : [await this.allocation(cid, { signal })]
+    for await (const pin of pins) {
+      for await (const { copies, bytes, failures, done } of this.#parts.api.checkPins({ cid: pin.cid, signal })) {
+        const totals = { copies: before.copies + copies, bytes: before.bytes + bytes }
+        if (done) before = totals
+        else yield { ...totals, failures: failures.map(visibleError), done }
+      }
+    }
+    yield { ...before, failures: [], done: true }
   }
 
   // ---- pins ----

@@ -175,6 +175,17 @@ export class Scrubber {
     return check
   }
 
+  /** Reads copies now, and records their damage. @returns the intact ones @throws ClusterError if Kubo gives no verdict */
+  async read(cids: readonly Cid[], options: CheckOptions): Promise<readonly KuboPin[]> {
+    try {
+      return await this.#checkAll(new Set(cids), options)
+    } catch (error) {
+      // Among several, it is not known which pin is the cause.
+      if (cids.length === 1 && cids[0] && hasNoVerdict(error)) this.#onNoVerdict(cids[0], error)
+      throw error
+    }
+  }
+
   /**
    * Whether all blocks of the pin are intact. `false` also while that is not known: a large pin takes longer than a peer waits for an
    * answer. The read then goes on, and its result is cached for the next request.
@@ -292,11 +303,10 @@ export class Scrubber {
 
   async #check(cid: Cid, { signal }: Abortable): Promise<PinMode | null> {
     try {
-      const [intact] = await this.#checkAll(new Set([cid]), { signal })
+      const [intact] = await this.read([cid], { signal })
       return intact?.mode ?? null
     } catch (error) {
-      if (!isFault(error, 'kubo_error') && !isFault(error, 'timeout')) throw error
-      this.#onNoVerdict(cid, error)
+      if (!hasNoVerdict(error)) throw error
       return null
     }
   }
@@ -416,6 +426,11 @@ export class Scrubber {
     this.#verifications.set(id, verification)
     return verification
   }
+}
+
+/** Whether Kubo runs, but has not said if a copy is intact. */
+export function hasNoVerdict(error: unknown): boolean {
+  return isFault(error, 'kubo_error') || isFault(error, 'timeout')
 }
 
 function isRefusal(error: unknown): boolean {
