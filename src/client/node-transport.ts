@@ -1,9 +1,11 @@
 /** Requests of the client in Node.js. */
 
+import { randomUUID } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { messageOf } from '../errors.ts'
 import { Agent, watchedConnector } from '../runtime/http-agent.ts'
 import { unjoined } from '../runtime/unjoined.ts'
+import { partHead, siteFileOf } from './redeploy.ts'
 import {
   type FormRequest,
   type HttpReply,
@@ -69,20 +71,26 @@ export class NodeTransport implements HttpTransport {
     }
   }
 
+  /** The form is encoded here, because `Response` ends the process with an unhandled rejection if a file cannot be read. */
   upload({ path, headers, form, onProgress, signal }: FormRequest): Promise<HttpReply> {
-    const encoded = new Response(form)
-    const totalBytes = [...form.values()].reduce((sum, value) => sum + (typeof value === 'string' ? value.length : value.size), 0)
+    const boundary = randomUUID()
+    const files = [...form.values()].filter(value => typeof value !== 'string')
+    const totalBytes = files.reduce((sum, { size }) => sum + size, 0)
     const counted = async function* () {
       let sentBytes = 0
-      for await (const bytes of encoded.body ?? []) {
-        yield bytes
-        // The heads of the parts are sent, too.
-        sentBytes = Math.min(totalBytes, sentBytes + bytes.length)
-        onProgress?.({ sentBytes, totalBytes })
+      for (const content of files) {
+        const file = siteFileOf(decodeURIComponent(content.name), content)
+        yield partHead(boundary, file)
+        for await (const piece of file.pieces()) {
+          yield piece
+          sentBytes += piece.length
+          onProgress?.({ sentBytes, totalBytes })
+        }
+        yield Buffer.from('\r\n')
       }
+      yield Buffer.from(`--${boundary}--\r\n`)
     }
-    const type = encoded.headers.get('content-type') ?? ''
-    const all = { ...headers, 'content-type': type }
+    const all = { ...headers, 'content-type': `multipart/form-data; boundary=${boundary}` }
     return this.request({ method: 'POST', path, headers: all, body: counted(), isLong: true, mayPause: true, signal })
   }
 

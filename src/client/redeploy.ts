@@ -9,6 +9,7 @@ import type { Abortable } from '../runtime/lifetime.ts'
 import { type DeltaPart, deltaType, encodeDelta, fileBlockBytes, type VersionFile, versionFileJson } from '../sites/delta.ts'
 import type { Cid } from '../types.ts'
 import type { HttpCalls } from './calls.ts'
+import { changedMeanwhile } from './site-files.ts'
 
 export interface SiteFile {
   /** The path in the upload, which need not be UTF-8. */
@@ -119,14 +120,27 @@ export function siteFileOf(path: string, content: Blob): SiteFile {
     name: Buffer.from(path),
     type: content.type,
     async *pieces() {
+      // A blob of a file cannot be read once the file has changed or gone.
+      const explain = (error: Error) => Promise.reject(error.name === 'NotReadableError' ? changedMeanwhile(`"${path}"`) : error)
       for (let at = 0; at < content.size; at += fileBlockBytes)
-        yield new Uint8Array(await content.slice(at, at + fileBlockBytes).arrayBuffer())
+        yield new Uint8Array(
+          await content
+            .slice(at, at + fileBlockBytes)
+            .arrayBuffer()
+            .catch(explain)
+        )
     }
   }
 }
 
+/** What precedes the content of a file in a multipart form. */
+export function partHead(boundary: string, { name, type }: Pick<SiteFile, 'name' | 'type'>): Buffer {
+  const disposition = `Content-Disposition: form-data; name="file"; filename="${escapedName(name)}"`
+  return Buffer.from(`--${boundary}\r\n${disposition}\r\nContent-Type: ${type || 'application/octet-stream'}\r\n\r\n`)
+}
+
 /** As `encodeURIComponent`, also for names that are no UTF-8. */
-export function escapedName(name: Buffer): string {
+function escapedName(name: Buffer): string {
   if (isUtf8(name)) return encodeURIComponent(name.toString())
   return [...name].map(byte => `%${byte.toString(16).padStart(2, '0')}`).join('')
 }
@@ -139,8 +153,7 @@ async function* deltaOf(
 ): AsyncIterable<DeltaPart> {
   let [readBytes, newBytes] = [0, 0]
   for (const file of files) {
-    const disposition = `Content-Disposition: form-data; name="file"; filename="${escapedName(file.name)}"`
-    yield Buffer.from(`--${boundary}\r\n${disposition}\r\nContent-Type: ${file.type || 'application/octet-stream'}\r\n\r\n`)
+    yield partHead(boundary, file)
     for await (const piece of file.pieces()) {
       const cid = cidOf(piece)
       const isKnown = piece.length > 0 && base.blocks.has(cid)

@@ -1,4 +1,5 @@
 /** Which files of a folder belong to a site. The command and the dashboard share these rules, so both get the same CID. */
+import { type ClusterError, refused } from '../errors.ts'
 
 /** Published by mistake, these give away secrets or the whole history of a project. */
 const neverDeployed = /^\.(git|hg|svn|ssh|npmrc|envrc|env(\..*)?)$/is
@@ -9,6 +10,11 @@ const litter = /^(\.DS_Store|\._.*|__MACOSX|Thumbs\.db|desktop\.ini)$/is
 export function isLeftOut(name: string, { hidden = false }: { readonly hidden?: boolean } = {}): boolean {
   if (neverDeployed.test(name) || litter.test(name)) return true
   return !hidden && name.startsWith('.') && name !== '.well-known'
+}
+
+/** @param what a file or a folder, as a message names it */
+export function changedMeanwhile(what: string): ClusterError {
+  return refused(`${what} has changed during the upload: try again when nothing writes to it, or upload a copy`)
 }
 
 /**

@@ -1,35 +1,36 @@
 /**
  * Streams files, folders, stdin (`-`) and the content of URLs as a multipart form for Kubo, each folder before its entries. Only a few
- * chunks are in memory at a time.
+ * chunks are in memory at a time. It breaks off if a file or a folder is no longer as it was listed.
  */
 
-import { isUtf8 } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
-import { createReadStream, readFileSync, type Stats } from 'node:fs'
+import type { Stats } from 'node:fs'
 import { lstat, readdir, readlink, stat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
-import { escapedName } from '../../../src/client/redeploy.ts'
-import { invalid, messageOf } from '../../../src/errors.ts'
+import { crc32 } from 'node:zlib'
+import type { SiteFile } from '../../../src/client/redeploy.ts'
+import { partHead } from '../../../src/client/redeploy.ts'
+import { changedMeanwhile } from '../../../src/client/site-files.ts'
+import { invalid } from '../../../src/errors.ts'
 import { withoutLogin } from '../../../src/secret.ts'
-import { codeOf } from '../../files.ts'
-import { HttpClient } from '../../http-client.ts'
-import { noteLine } from '../../output.ts'
+import { type LocalFile, piecesOf, throwUnreadable, untilTimeDiffers, versionOf } from './local-file.ts'
+import { downloadChunks, stdinChunks } from './streams.ts'
 
 interface FolderOptions {
   readonly recursive: boolean
   readonly hidden: boolean
 }
 
-interface Entry {
+interface Entry extends Pick<LocalFile, 'name' | 'bytes'>, Pick<SiteFile, 'pieces'> {
   readonly kind: 'file' | 'folder' | 'link'
-  /** Path in the upload, separated by `/`. Names and paths are bytes, because file names need not be UTF-8. */
-  readonly name: Buffer
-  readonly source: Source
-  readonly bytes: number
 }
 
-export interface LocalFile extends Pick<Entry, 'name' | 'bytes'> {
-  readonly source: Buffer
+interface ListedEntry extends Entry {
+  readonly source: Source
+  /** Differs after a change: of a file's content, a link's target, or the names in a folder. */
+  readonly version: string | Buffer
+  /** The time of a file's last change. */
+  readonly changedMs?: number
 }
 
 /** A path, a web address, or stdin. */
@@ -55,18 +56,30 @@ export class UploadForm {
 
   /** Checks all paths, so that mistakes are found before the upload. @throws ClusterError `invalid` */
   static async of(paths: readonly string[], options: FolderOptions): Promise<UploadForm> {
-    const form = new UploadForm(() => entriesOf(paths, options))
+    // The upload walks the folders again, so that millions of files need only a number each in memory.
+    const versions: number[] = []
+    const form = new UploadForm(async function* () {
+      let position = 0
+      for await (const entry of entriesOf(paths, options)) {
+        if (crc32(entry.version) !== versions[position++]) throw changedMeanwhile(`"${entry.source}"`)
+        yield entry
+      }
+    })
     const names = new Set(paths.map(path => nameOf(sourceOf(path)).toString()))
     if (names.size < paths.length) throw invalid('two of the paths end with the same name: expected different ones, or add them one by one')
-    for await (const { source, bytes } of entriesOf(paths, options, () => form.hiddenLeftOut++)) {
+    let latestMs = 0
+    for await (const { source, bytes, version, changedMs = 0 } of entriesOf(paths, options, count => (form.hiddenLeftOut += count))) {
+      versions.push(crc32(version))
+      latestMs = Math.max(latestMs, changedMs)
       form.totalBytes += bytes
       form.isMeasured &&= Buffer.isBuffer(source)
     }
+    await untilTimeDiffers(latestMs)
     return form
   }
 
   /** @param files those of one folder follow each other. Their folders are implied */
-  static ofFiles(files: readonly LocalFile[]): UploadForm {
+  static ofFiles(files: readonly Omit<Entry, 'kind'>[]): UploadForm {
     const form = new UploadForm(() => files.values().map(file => ({ kind: 'file', ...file })))
     for (const { bytes } of files) form.totalBytes += bytes
     return form
@@ -78,30 +91,24 @@ export class UploadForm {
 
   /** Small files are read at once and sent together: a stream and a write for each would cost more than Kubo needs to store them. */
   async *bytes(): AsyncGenerator<Uint8Array, void, undefined> {
-    const parts: Buffer[] = []
+    const parts: Uint8Array[] = []
     let partsBytes = 0
-    const append = (part: Buffer) => {
+    const append = (part: Uint8Array) => {
       parts.push(part)
       partsBytes += part.length
     }
     const flush = () => {
       partsBytes = 0
-      return Buffer.concat(parts.splice(0))
+      const taken = parts.splice(0)
+      return taken.length === 1 && taken[0] ? taken[0] : Buffer.concat(taken)
     }
-    for await (const { kind, name, source, bytes } of this.#entries()) {
-      const head = [
-        `--${this.#boundary}`,
-        `Content-Disposition: form-data; name="file"; filename="${escapedName(name)}"`,
-        `Content-Type: ${contentTypes[kind]}`
-      ]
-      append(Buffer.from(`${head.join('\r\n')}\r\n\r\n`))
-      if (kind === 'link' && Buffer.isBuffer(source)) append(await readlink(source, 'buffer').catch(throwUnreadable(source)))
-      if (kind === 'file' && Buffer.isBuffer(source) && bytes < chunkBytes) {
-        append(reading(source, () => readFileSync(source)))
-        this.sentBytes += bytes
-      } else if (kind === 'file') {
-        yield flush()
-        yield* this.#contentOf(source)
+    for await (const { kind, name, bytes, pieces } of this.#entries()) {
+      append(partHead(this.#boundary, { name, type: contentTypes[kind] }))
+      for await (const piece of pieces()) {
+        if (kind === 'file') this.sentBytes += piece.length
+        append(piece)
+        // What a slow stream has delivered does not wait for its next piece.
+        if (partsBytes >= chunkBytes || (bytes === 0 && kind === 'file' && piece.length > 0)) yield flush()
       }
       append(Buffer.from('\r\n'))
       if (partsBytes >= chunkBytes) yield flush()
@@ -109,29 +116,18 @@ export class UploadForm {
     append(Buffer.from(`--${this.#boundary}--\r\n`))
     yield flush()
   }
-
-  async *#contentOf(source: Source): AsyncGenerator<Uint8Array, void, undefined> {
-    await using connections = new AsyncDisposableStack()
-    const chunks = (await chunksOf(source, connections))[Symbol.asyncIterator]()
-    try {
-      for (;;) {
-        const { done, value } = await chunks.next().catch(throwUnreadable(source))
-        if (done) return
-        this.sentBytes += value.length
-        yield value
-      }
-    } finally {
-      await chunks.return?.()
-    }
-  }
 }
 
-async function* entriesOf(paths: readonly string[], options: FolderOptions, onHidden = () => {}): AsyncGenerator<Entry, void, undefined> {
+async function* entriesOf(
+  paths: readonly string[],
+  options: FolderOptions,
+  onHidden: WalkState['onHidden'] = () => {}
+): AsyncGenerator<ListedEntry, void, undefined> {
   for (const path of paths) {
     const source = sourceOf(path)
     const name = nameOf(source)
     if (!Buffer.isBuffer(source)) {
-      yield { kind: 'file', name, source, bytes: 0 }
+      yield { kind: 'file', name, source, bytes: 0, version: '', pieces: () => chunksOf(source) }
       continue
     }
     // A link that the user names is followed. Links inside of folders are not.
@@ -141,16 +137,22 @@ async function* entriesOf(paths: readonly string[], options: FolderOptions, onHi
   }
 }
 
-async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState): AsyncGenerator<Entry, void, undefined> {
-  if (stats.isFile()) return yield { kind: 'file', name, source: path, bytes: stats.size }
-  if (stats.isSymbolicLink()) return yield { kind: 'link', name, source: path, bytes: 0 }
-  if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
-  yield { kind: 'folder', name, source: path, bytes: 0 }
-  for (const inner of (await readdir(path, 'buffer').catch(throwUnreadable(path))).sort(Buffer.compare)) {
-    if (inner.toString('latin1').startsWith('.') && !hidden) {
-      onHidden()
-      continue
-    }
+async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState): AsyncGenerator<ListedEntry, void, undefined> {
+  if (stats.isFile()) {
+    const file: LocalFile = { name, source: path, bytes: stats.size, version: versionOf(stats) }
+    return yield { kind: 'file', ...file, changedMs: stats.ctimeMs, pieces: () => piecesOf(file) }
+  }
+  if (stats.isSymbolicLink()) {
+    const target = await readlink(path, 'buffer').catch(throwUnreadable(path))
+    return yield { kind: 'link', name, source: path, bytes: 0, version: target, pieces: () => [target] }
+  }
+  if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them, or a stream on stdin by "-"`)
+  const all = (await readdir(path, 'buffer').catch(throwUnreadable(path))).sort(Buffer.compare)
+  const names = hidden ? all : all.filter(inner => !inner.toString('latin1').startsWith('.'))
+  onHidden(all.length - names.length)
+  const version = Buffer.concat([slash, ...names.flatMap(inner => [inner, slash])])
+  yield { kind: 'folder', name, source: path, bytes: 0, version, pieces: () => [] }
+  for (const inner of names) {
     const at = Buffer.concat([path, slash, inner])
     yield* entriesUnder({
       path: at,
@@ -162,6 +164,19 @@ async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState)
   }
 }
 
+async function* chunksOf(source: URL | '-'): AsyncIterable<Uint8Array> {
+  const chunks = source === '-' ? stdinChunks() : downloadChunks(source)
+  try {
+    for (;;) {
+      const { done, value } = await chunks.next().catch(throwUnreadable(source))
+      if (done) return
+      yield value
+    }
+  } finally {
+    await chunks.return()
+  }
+}
+
 const slash = Buffer.from('/')
 
 interface WalkState {
@@ -169,7 +184,7 @@ interface WalkState {
   readonly name: Buffer
   readonly stats: Stats
   readonly hidden: boolean
-  readonly onHidden: () => void
+  readonly onHidden: (count: number) => void
 }
 
 function sourceOf(path: string): Source {
@@ -194,39 +209,5 @@ function nameOf(source: Source): Buffer {
     return Buffer.from(decodeURIComponent(last).replaceAll('/', '_'))
   } catch {
     return Buffer.from(last)
-  }
-}
-
-async function chunksOf(source: Source, connections: AsyncDisposableStack): Promise<AsyncIterable<Uint8Array>> {
-  if (Buffer.isBuffer(source)) return createReadStream(source, { highWaterMark: chunkBytes })
-  if (source === '-') {
-    if (process.stdin.isTTY) noteLine('reading a file from stdin, until Ctrl-D')
-    return process.stdin
-  }
-  const http = connections.use(new HttpClient())
-  // Asks for the file as it is stored, without transfer compression.
-  const answer = await http.fetch(source, { headers: { 'accept-encoding': 'identity' } }).catch(throwUnreadable(source))
-  if (answer.ok && answer.body !== null) return answer.body
-  await answer.body?.cancel()
-  throw invalid(`"${source}" cannot be read: the server answers ${answer.status} ${answer.statusText}`.trimEnd())
-}
-
-/** @throws ClusterError `invalid` if `read` fails */
-export function reading<T>(source: Buffer, read: () => T): T {
-  try {
-    return read()
-  } catch (error) {
-    return throwUnreadable(source)(error)
-  }
-}
-
-export function throwUnreadable(source: Source): (error: unknown) => never {
-  const name = source === '-' ? 'stdin' : `"${source}"`
-  return error => {
-    if (codeOf(error) !== 'ENOENT') throw invalid(`${name} cannot be read: ${messageOf(error)}`)
-    // Node.js substitutes U+FFFD for the bytes of an argument that are not UTF-8.
-    const isLost = name.includes('\ufffd') && Buffer.isBuffer(source) && isUtf8(source)
-    const hint = isLost ? 'its name is not UTF-8, so it can be added only with its folder, by -r' : 'expected a file or a folder'
-    throw invalid(`"${source}" is not there: ${hint}`)
   }
 }

@@ -10,9 +10,10 @@ import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, clientSettings, connect } from '../../connection.ts'
 import { stopSignals } from '../../stop-signals.ts'
+import { readWhole } from '../add/local-file.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
 import { labelOf, messageOption, nameArgument, settingsOf, versionMessageOf, withNameFlags } from './settings.ts'
-import { readSite, readWhole, type Site } from './site-folder.ts'
+import { readSite, type Site } from './site-folder.ts'
 import { SiteUpload } from './site-upload.ts'
 import { newDomains, printSummary } from './summary.ts'
 
@@ -37,7 +38,7 @@ export const deployCommand = command({
   async handler(options) {
     const label = labelOf(options.name)
     const settings = { ...settingsOf(options), message: versionMessageOf(options.message) }
-    const site = readSite(options.folder, options)
+    const site = await readSite(options.folder, options)
     await refusePasswords(site.files, readWhole)
     await using client = connect(options)
     await using calls = openCalls(clientSettings(options))

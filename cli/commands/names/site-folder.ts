@@ -3,14 +3,12 @@
  * Empty folders are left out, as by git and browsers, so that a fresh checkout has the same CID.
  */
 
-import { accessSync, constants, readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs'
-import { open } from 'node:fs/promises'
+import { accessSync, constants, readdirSync, realpathSync, type Stats, statSync } from 'node:fs'
 import { basename, sep } from 'node:path'
 import type { SiteFile } from '../../../src/client/redeploy.ts'
-import { isLeftOut } from '../../../src/client/site-files.ts'
+import { changedMeanwhile, isLeftOut } from '../../../src/client/site-files.ts'
 import { invalid, tryParse } from '../../../src/errors.ts'
-import { fileBlockBytes } from '../../../src/sites/delta.ts'
-import { type LocalFile, reading, throwUnreadable } from '../add/upload-form.ts'
+import { type LocalFile, piecesOf, reading, untilTimeDiffers, versionOf } from '../add/local-file.ts'
 
 export interface SiteOptions {
   readonly hidden: boolean
@@ -21,6 +19,8 @@ export interface SiteOptions {
 export interface LocalSiteFile extends LocalFile, SiteFile {
   /** `name` as text. */
   readonly path: string
+  /** The time of its last change. */
+  readonly changedMs: number
 }
 
 export interface Site {
@@ -38,15 +38,18 @@ interface Walk extends SiteOptions {
   readonly leftOut: string[]
 }
 
-/**
- * It is synchronous, because that is several times as fast for many small files.
- * @throws ClusterError `invalid` unless there is a file, and all can be read
- */
-export function readSite(path: string, options: SiteOptions): Site {
+/** Reading the files fails if the site has changed since. @throws ClusterError `invalid` unless there is a file, and all can be read */
+export async function readSite(path: string, options: SiteOptions): Promise<Site> {
+  const site = listSite(path, options)
+  await untilTimeDiffers(site.files.reduce((latestMs, { changedMs }) => Math.max(latestMs, changedMs), 0))
+  return withFinalCheck(site, () => listSite(path, options))
+}
+
+/** It is synchronous, because that is several times as fast for many small files. */
+function listSite(path: string, options: SiteOptions): Site {
   const source = Buffer.from(path)
   const stats = statReadable(source)
-  if (stats.isFile())
-    return { files: [fileOf({ name: Buffer.from(basename(path)), source, bytes: stats.size })], isFolder: false, leftOut: [] }
+  if (stats.isFile()) return { files: [fileOf(Buffer.from(basename(path)), source, stats)], isFolder: false, leftOut: [] }
   if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them`)
   const top = reading(source, () => realpathSync.native(source, 'latin1'))
   const walk: Walk = { ...options, top, files: [], leftOut: [] }
@@ -57,22 +60,23 @@ export function readSite(path: string, options: SiteOptions): Site {
   throw invalid(`the folder "${path}" has ${what}: build the site first, or name another folder`)
 }
 
-/** @throws ClusterError `invalid` */
-export function readWhole({ source }: LocalFile): Buffer {
-  return reading(source, () => readFileSync(source))
-}
-
-function fileOf(file: LocalFile): LocalSiteFile {
-  return { ...file, path: file.name.toString(), pieces: () => (file.bytes <= fileBlockBytes ? [readWhole(file)] : piecesOf(file)) }
-}
-
-async function* piecesOf({ source }: LocalFile): AsyncIterable<Uint8Array> {
-  await using file = await open(source).catch(throwUnreadable(source))
-  for (;;) {
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(fileBlockBytes)).catch(throwUnreadable(source))
-    if (bytesRead === 0) return
-    yield buffer.subarray(0, bytesRead)
+/** A build may add files while those that were listed are sent. So the last file ends only if a second list is the same. */
+function withFinalCheck({ files, ...site }: Site, listAgain: () => Site): Site {
+  const last = files.at(-1) as LocalSiteFile // a site has a file
+  async function* pieces(): AsyncIterable<Uint8Array> {
+    yield* last.pieces()
+    const now = listAgain().files
+    const at = files.findIndex(({ name, version }, at) => version !== now[at]?.version || !now[at].name.equals(name))
+    // Of two lists that differ in length, the longer one has the file that the other lacks.
+    const changed = (now.length > files.length ? now : files)[at === -1 ? files.length : at]
+    if (changed) throw changedMeanwhile(`"${changed.source}"`)
   }
+  return { ...site, files: files.with(-1, { ...last, pieces }) }
+}
+
+function fileOf(name: Buffer, source: Buffer, stats: Stats): LocalSiteFile {
+  const file: LocalFile = { name, source, bytes: stats.size, version: versionOf(stats) }
+  return { ...file, path: name.toString(), changedMs: stats.ctimeMs, pieces: () => piecesOf(file) }
 }
 
 /** @param folders the real paths of the folder and of those around it, the innermost first */
@@ -89,7 +93,7 @@ function readFolder(walk: Walk, prefix: string, folders: readonly [string, ...st
     const real = entry.isSymbolicLink() ? targetOf(walk, path, folder + sep + name) : folder + sep + name
     const source = bytesOf(real)
     const stats = statReadable(source)
-    if (stats.isFile()) walk.files.push(fileOf({ name: bytesOf(path), source, bytes: stats.size }))
+    if (stats.isFile()) walk.files.push(fileOf(bytesOf(path), source, stats))
     else if (!stats.isDirectory()) throw invalid(`"${shown(path)}" is neither a file nor a folder: remove it`)
     else if (folders.includes(real)) throw invalid(`the link "${shown(path)}" leads to a folder that contains it: remove it`)
     else readFolder(walk, `${path}/`, [real, ...folders])

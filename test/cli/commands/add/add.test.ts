@@ -126,6 +126,7 @@ test('stdin and what a web address leads to are added as files', async () => {
     return [code, out, err]
   }
   assert.deepEqual(await outcome(['add', '-'], 'hello'), [0, `${a}\n`, ''])
+  assert.match(`${await outcome(['add', '-'], '')}`, /^1,,flotilla: stdin is empty, so nothing was added/)
   assert.deepEqual(await outcome(['add', `${web}/dir/a%20b.txt?x=1`]), [0, `${a}  a%20b.txt\n`, ''])
   assert.deepEqual(await outcome(['add', `${web}/none`]), [
     2,
