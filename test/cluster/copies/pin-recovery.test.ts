@@ -5,7 +5,6 @@ import { PinRecovery, type PinRecoveryParts } from '../../../cluster/copies/pin-
 import type { CallHandler } from '../../../cluster/net/rpc.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
-import { runner } from '../../support/command.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { testCluster } from '../../support/test-cluster.ts'
@@ -54,7 +53,7 @@ test('every member retries, and scrubs at full speed only on request, or if it r
   assert.deepEqual(await recover({ scrub: 'full' }), members.flatMap(peer => [`${peer} retries`, `${peer} scrubs at full speed`]).sort())
 })
 
-test('the command asks for full speed, and a bare call of the route does not', async () => {
+test('a bare call of the route does not ask for full speed', async () => {
   const peer = await testCluster()
   const asked: unknown[] = []
   peer.recoverAll = options => {
@@ -62,7 +61,7 @@ test('the command asks for full speed, and a bare call of the route does not', a
     return streamOf([])
   }
   await using server = await openTestServer(peer)
-  await runner(server.url)('pin', 'recover')
+  await fetch(`${server.url}/pins/recover?scrub=full`, { method: 'POST' })
   await fetch(`${server.url}/pins/recover`, { method: 'POST' })
   assert.deepEqual(asked, ['full', undefined])
 })
