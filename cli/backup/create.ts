@@ -41,6 +41,8 @@ export interface CreateOptions {
   /** Empty for all pins. */
   readonly prefix: string
   readonly passphrase?: Secret<string> | undefined
+  /** What the snapshot leaves out, and is complete without. */
+  readonly waived?: Snapshot['waived']
   /** The passphrase may differ from that of earlier snapshots. */
   readonly changePassphrase?: boolean | undefined
   /** If more than this share of the pins goes, a prune keeps the snapshot before. */
@@ -69,14 +71,14 @@ const idlePollsMax = 3
 
 /** @throws if the cluster or the target fails, or on an abort. The blocks so far are then stored, and the next run goes on from there */
 export async function createSnapshot(cluster: Cluster, repository: Repository, options: CreateOptions): Promise<Created> {
-  const { prefix, passphrase, dropShareMax, meter } = options
+  const { prefix, passphrase, waived, dropShareMax, meter } = options
   const { signal, clock, onProgress } = repository.options
   await using blocks = await repository.openBlocks()
   const { clusterId } = await cluster.overview({ signal })
   const reads = new ClusterReads(repository.options)
   // Before the pins, so that no version of a name is newer than they are.
   const { document, ...state } = await reads.read(({ allowsUnconfirmed }) =>
-    fetchState(cluster, { prefix, passphrase, allowsUnconfirmed, signal })
+    fetchState(cluster, { prefix, passphrase, waived, allowsUnconfirmed, signal })
   )
   const series = { cluster: clusterId, origins: [...state.origins], prefix }
   const { snapshots } = repository
@@ -95,7 +97,7 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
   if (prefix !== '' && count === 0 && !state.hasItems && previous === undefined)
     throw refused(`no snapshot was made, because no pin, token or name begins with ${prefix}: check --prefix against "flotilla pin ls"`)
   const draft = await repository.begin(blocks, series)
-  const run = new Run({ cluster, repository, draft }, { ...options, isUnconfirmed })
+  const run = new Run({ cluster, repository, draft }, { ...options, isUnconfirmed, namedCids: state.namedCids })
   meter.start(count)
   using _progress = clock.every(progressMs, () => onProgress(meter.describe()))
   try {
@@ -107,7 +109,15 @@ export async function createSnapshot(cluster: Cluster, repository: Repository, o
     const passedMs = Math.min(clock.wallMs(), state.takenAt ?? Number.POSITIVE_INFINITY)
     const turnover = changes && (await run.countTurnover(pinsOfLines(spool.read().chunks), { changes, passedMs }))
     const trend = nextTrend(snapshots, { ...series, ...draft.counts }, { wentPins: changes?.wentWithContent, turnover, dropShareMax })
-    const snapshot = await draft.commit({ isComplete: true, isUnconfirmed, logIndex, continues: state.continues, keys: state.keys, trend })
+    const snapshot = await draft.commit({
+      isComplete: true,
+      isUnconfirmed,
+      logIndex,
+      continues: state.continues,
+      keys: state.keys,
+      waived,
+      trend
+    })
     const damagedSnapshots = snapshots.filter(({ id, verdict }) => (draft.verdicts.get(id) ?? verdict) !== 0).length
     return { snapshot, state, repaired, changes, drop: newDrop(snapshots, trend), damagedSnapshots }
   } catch (error) {
@@ -137,6 +147,7 @@ interface Parts {
 
 interface RunOptions extends CreateOptions {
   readonly isUnconfirmed: boolean
+  readonly namedCids: Saved['namedCids']
 }
 
 class Run {
@@ -242,7 +253,9 @@ class Run {
       const isPinned = holders.size > 0 || (type === 'meta-pin' && !!(await cluster.allocation(cid, { signal }).catch(ignoreNotPinned)))
       // A member that has not answered, or that has damaged bytes, may have had the content.
       const isNeverHad = isPinned && arriving.has(cid) && missing.every(({ kind }) => kind === 'absent' || kind === 'unsupported')
-      unsaved.set(cid, { cid, name, isNeverHad, ...explain(missing, isPinned ? holders : undefined) })
+      // A saved name would lead to nothing, so its content is missing even if a deploy has replaced it meanwhile.
+      const isNamed = this.#options.namedCids.has(cid)
+      unsaved.set(cid, { cid, name, isNeverHad, ...explain(missing, isPinned || isNamed ? holders : undefined) })
     }
     return unsaved
   }

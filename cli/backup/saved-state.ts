@@ -55,35 +55,29 @@ export interface Saved {
   readonly summary: string
   readonly notes: readonly string[]
   readonly isWhole: boolean
+  /** The content that the names lead to. */
+  readonly namedCids: ReadonlySet<Cid>
   /** Whether it has a token or a name. */
   readonly hasItems: boolean
 }
 
 interface FetchOptions extends Pick<SaveStateOptions, 'prefix' | 'allowsUnconfirmed'>, Abortable {
   readonly passphrase?: Secret<string> | undefined
+  readonly waived?: Manifest['waived']
 }
 
 /** Reads the state. Keys are requested only with a passphrase, and are in the document only encrypted. */
 export async function fetchState(
   api: Pick<ClusterApi, 'saveState'>,
-  { prefix, passphrase, allowsUnconfirmed, signal }: FetchOptions
+  { prefix, passphrase, waived, allowsUnconfirmed, signal }: FetchOptions
 ): Promise<Saved> {
+  if (waived === 'state') return withoutState([])
   let pages: readonly SavedState[]
   try {
     pages = await Array.fromAsync(api.saveState({ prefix, withKeys: passphrase !== undefined, allowsUnconfirmed, signal }))
   } catch (error) {
     if (!isFault(error, 'older_peers') && !(isFault(error, 'unauthorized') && error.fault.isKnown)) throw error
-    const note = `Tokens, names, published pinsets and deny rules are not saved: ${error.message}.`
-    return {
-      document: null,
-      origins: [],
-      continues: [],
-      keys: 'none',
-      summary: 'only pins and content',
-      notes: [note],
-      isWhole: false,
-      hasItems: false
-    }
+    return withoutState([`Tokens, names, published pinsets and deny rules are not saved: ${error.message}.`])
   }
   const [first, ...others] = pages
   if (first === undefined) throw invalid('the peer has answered without a state')
@@ -91,7 +85,7 @@ export async function fetchState(
   const signers = signersOf(state)
   const keys = Object.fromEntries(signers.flatMap(({ ipns, key }) => (key === undefined ? [] : [[ipns, key] as const])))
   const sealed = passphrase && signers.length > 0 ? await sealKeys(keys, passphrase) : null
-  const leftOut = `${counted(signers.length, 'private key')} left out: after a restore, IPNS names and the links of followers would change. Give --passphrase-file to save keys encrypted.`
+  const leftOut = `${counted(signers.length, 'private key')} left out: after a restore, IPNS names and the links of followers would change.`
   return {
     document: {
       version: state.rows ? versions.withRows : versions.withoutRows,
@@ -110,9 +104,15 @@ export async function fetchState(
       ...(state.rows && { row: state.rows.length })
     }),
     notes: sealed === null && signers.length > 0 ? [leftOut] : [],
+    namedCids: new Set(state.names.flatMap(name => (name.removedAt === null && currentVersion(name)?.cid) || [])),
     isWhole: true,
     hasItems: state.tokens.length + state.names.length > 0
   }
+}
+
+function withoutState(notes: readonly string[]): Saved {
+  const nothing = { document: null, origins: [], continues: [], namedCids: new Set<Cid>(), isWhole: false, hasItems: false }
+  return { ...nothing, keys: 'none', summary: 'only pins and content', notes }
 }
 
 /** The yargs options for restoring the state. */
@@ -133,6 +133,8 @@ export interface OpenStateOptions extends PassphraseOptions {
   readonly isTrial?: boolean | undefined
   /** The states of later snapshots, the latest first. */
   readonly later?: readonly LaterState[] | undefined
+  /** Awaited if the restore brings private keys, with the origins of the saved cluster. It throws to refuse that. */
+  readonly onKeys?: ((origins: readonly string[]) => Promise<void>) | undefined
 }
 
 /** The state in a later snapshot of the saved cluster, or of one that was restored from it. */
@@ -206,6 +208,7 @@ export async function openState(document: unknown, options: OpenStateOptions): P
   const chosen = options.isOneCid ? emptied(all) : stateUnder(all, options.prefix ?? '')
   const needsKeys = signersOf(chosen).length > 0 && json.keys != null && !options.withoutKeys
   const state = withKeys(chosen, needsKeys ? await keysOf(objectOf(json.keys, 'keys'), options) : {})
+  if (needsKeys) await options.onKeys?.(all.origins)
   const none = emptied(state)
   let lacksItems = false
   let settledRows: readonly RestoredItem[] = []

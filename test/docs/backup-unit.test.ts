@@ -76,7 +76,7 @@ test('the unit writes a backup that restores into an empty cluster; a dead CID d
 
   const empty = opened.use(await TestDaemon.start(emptyKubo.address))
   const passphrase = join(root, 'etc/flotilla-backup/passphrase')
-  const restore = await start(['backup', 'restore', target, '--host', empty.rest, '--passphrase-file', passphrase], cache)
+  const restore = await start(['backup', 'restore', target, '--yes', '--host', empty.rest, '--passphrase-file', passphrase], cache)
   assert.equal(restore.code, 0, restore.err)
   assert.deepEqual(await pinsOf(opened.use(new FlotillaClient({ address: empty.rest, token: token.reveal() }))), pins)
   assert.equal((await opened.use(empty.client()).publications())[0]?.link, link)

@@ -16,8 +16,10 @@ import { kuboProgram, type TestKubo } from '../support/kubo.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { blocksOf } from '../support/page-blocks.ts'
 import { examplePin } from '../support/pins.ts'
+import { openTestServer } from '../support/rest.ts'
 import { rclone, withoutRclone } from '../support/seaweed.ts'
 import { streamOf } from '../support/stream.ts'
+import { testCluster } from '../support/test-cluster.ts'
 import { until } from '../support/until.ts'
 
 // Covers: cli/backup, cli/commands/backup, cluster/features/backup, src/blocks
@@ -195,9 +197,46 @@ describe('a backup of two peers with one copy of each pin', () => {
   })
 
   // Evidence for: Backup
+  test('without the keys or the tokens, a backup is incomplete for every command, unless it was asked to leave them out', async () => {
+    const keyless = join(folder, 'keyless')
+    const { client } = saved.peer(0)
+    await Array.fromAsync(client.setName('shop', cids.small))
+    const run = (verb: string) => start(['backup', verb, keyless], variables())
+    const problems = async () => (await client.overview()).problems.filter(text => /backup/i.test(text))
+    assert.partialDeepStrictEqual(await backup(saved, ['create', keyless]), {
+      code: 3,
+      state: 'incomplete',
+      lacks: 'keys',
+      missing_pins: 0
+    })
+    assert.match((await run('ls')).out, /incomplete: without the private keys\n$/)
+    assert.equal((await run('check')).code, 3)
+    await until('health names the keys', async () => /^[^\n]*lacks the private keys[^\n]*$/.test((await problems()).join('\n')))
+    assert.equal((await backup(restored, ['restore', keyless, '--dry-run'])).code, 3)
+
+    assert.partialDeepStrictEqual(await backup(saved, ['create', keyless, '--without-keys']), { code: 0, waived: 'keys' })
+    assert.equal((await run('check')).code, 0)
+    await until('health has no problem with it', async () => (await problems()).length === 0)
+    const reader = { FLOTILLA_TOKEN: (await client.addToken('reader', { may: 'read' })).token.reveal() }
+    assert.partialDeepStrictEqual(await backup(saved, ['create', keyless], reader), { code: 3, lacks: 'state' })
+    assert.partialDeepStrictEqual(await backup(saved, ['create', keyless, '--only-pins'], reader), { code: 0, waived: 'state' })
+  })
+
+  test('another cluster gets the keys only if the saved one is said to be gone', async () => {
+    const [keyed, passphrase] = [join(folder, 'keyed'), { FLOTILLA_BACKUP_PASSPHRASE: 'correct horse battery' }]
+    await using trial = await testCluster()
+    await using server = await openTestServer(trial)
+    assert.equal((await backup(saved, ['create', keyed], passphrase)).code, 0)
+    const { code, err } = await start(['backup', 'restore', keyed, '--host', server.url], { ...variables(), ...passphrase })
+    assert.deepEqual([code, (await trial.pinset()).size], [1, 0])
+    assert.match(err, /give --yes if it is gone for good, or --without-keys for a rehearsal/)
+    assert.equal((await backup(saved, ['restore', keyed], passphrase)).code, 0)
+  })
+
+  // Evidence for: Backup
   test('the pins of a holder that is down are named, the rest is saved, and the exit code is 3', async () => {
     await saved.kubo(1).kill()
-    const { code, state, unsaved, err } = await backup(saved, ['create', join(folder, 'partial'), '--prefix', 's'])
+    const { code, state, unsaved, err } = await backup(saved, ['create', join(folder, 'partial'), '--prefix', 's', '--without-keys'])
     assert.deepEqual([code, state], [3, 'incomplete'])
     assert.deepEqual(
       unsaved.map(({ cid, kind }: Record<string, string>) => [cid, kind]),

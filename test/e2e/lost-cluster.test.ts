@@ -170,7 +170,7 @@ test('after the loss of all machines, a restore brings back files, tokens, a sit
   const refused = await flotilla(['backup', 'restore', target], { FLOTILLA_BACKUP_PASSPHRASE: 'wrong horse battery' })
   assert.match(refused.err, /passphrase does not open the keys/)
   assert.deepEqual([refused.code, await next.admin.tokens(), (await next.admin.overview()).pins], [2, [], 0])
-  const restored = await succeeds(['backup', 'restore', target])
+  const restored = await succeeds(['backup', 'restore', target, '--yes'])
   t.diagnostic(restored)
 
   assert.deepEqual(await seenBy(next), saved)

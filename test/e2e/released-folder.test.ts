@@ -59,7 +59,7 @@ for (const [consensus, version] of [
     await using fresh = await LocalCluster.start({ peers: 1, consensus })
     await using restored = fresh.client(0)
     await backup(bin, fresh, ['check', target, '--read-data'])
-    await backup(bin, fresh, ['restore', target])
+    await backup(bin, fresh, ['restore', target, '--yes'])
     assert.deepEqual(await savedState(restored), saved)
     const answer = await fetch(`${fresh.peer(0).kubo}/api/v0/cat?arg=${file}&offline=true`, { method: 'POST' })
     assert.ok(content.equals(await answer.bytes()))

@@ -134,6 +134,8 @@ export interface CommandOptions {
   readonly killer?: Random
   /** Its standard output is meant to have a secret, and is not logged. */
   readonly printsSecret?: boolean
+  /** The exit code 3 is no failure. */
+  readonly mayBeIncomplete?: boolean
   readonly signal?: AbortSignal
 }
 
@@ -149,7 +151,7 @@ export async function flotilla(run: Run, words: readonly string[], options: Comm
   const printed = `${printsSecret ? '' : out}${err}`
   appendFileSync(join(run.folder, 'logs/commands.log'), `${began} flotilla ${words.join(' ')}: ${cause ?? code}\n${printed}\n`)
   if (cause === 'SIGKILL' && timer) return void run.count('killed commands')
-  if (code !== 0) throw new Error(`exit code ${cause ?? code}: ${printed.trim().slice(-600)}`)
+  if (code !== 0 && !(code === 3 && options.mayBeIncomplete)) throw new Error(`exit code ${cause ?? code}: ${printed.trim().slice(-600)}`)
   return out
 }
 

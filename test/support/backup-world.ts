@@ -179,6 +179,7 @@ export class Machine implements Disposable {
           missing: missing[0]?.reason
         })
       await repairOlder(repository, draft, { sources })
+      await draft.write('state', 'null')
       // As with `--max-drop 100%`, because tests of the storage replace all pins at will.
       return await draft.commit({ trend: { peak: { sequence: 0, pins: 0 }, drops: {} }, isComplete: true })
     } finally {

@@ -46,6 +46,10 @@ export interface Snapshot extends Omit<Manifest, 'time'> {
   /** Unix milliseconds at which the run began. */
   readonly time: number
   readonly state: SnapshotState
+  /** What it lacks beside content, although nobody has chosen that. It is then incomplete. */
+  readonly lacks: Manifest['waived']
+  /** Whether it got the content of all pins when it was made, from a cluster with a majority. */
+  readonly hadAllContent: boolean
   /** `undefined` if it is unverified. */
   readonly verdict: Verdict | undefined
   /** Those that apply to it, the oldest first. Its state and its verdict are about what they have left. */
@@ -156,7 +160,23 @@ export function snapshotOf(
   erasures: readonly Erasure[] = []
 ): Snapshot {
   const erasedPins = erasures.at(-1)?.snapshots[rest.id] ?? 0
-  return { ...manifest, ...rest, erasures, erasedPins, time: Date.parse(manifest.time), state: stateOf(manifest, rest.verdict) }
+  // Releases up to 0.8.0 have called a snapshot complete that lacks the keys or the state.
+  const lacks = lackOf(manifest)
+  const isComplete = manifest.isComplete && lacks === undefined
+  const hadAllContent = manifest.isComplete || (lacks !== undefined && manifest.missingPins === 0 && !manifest.isUnconfirmed)
+  const state = stateOf({ isComplete }, rest.verdict)
+  return { ...manifest, ...rest, erasures, erasedPins, time: Date.parse(manifest.time), lacks, isComplete, hadAllContent, state }
+}
+
+/** What a snapshot is without beside content, by choice or not. */
+export function omissionOf({ parts, keys }: Pick<Manifest, 'parts' | 'keys'>): Manifest['waived'] {
+  if (!('state' in parts)) return 'state'
+  return keys === 'left_out' ? 'keys' : undefined
+}
+
+export function lackOf(manifest: Pick<Manifest, 'parts' | 'keys' | 'waived'>): Manifest['waived'] {
+  const omission = omissionOf(manifest)
+  return omission === manifest.waived ? undefined : omission
 }
 
 function stateOf({ isComplete }: Pick<Manifest, 'isComplete'>, verdict: Verdict | undefined): SnapshotState {

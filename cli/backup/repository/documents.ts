@@ -53,6 +53,8 @@ export const manifestSchema = startSchema.extend({
   continues: z.array(z.string()).default([]),
   /** The private keys of names and published pinsets. `none`: there were none, or the state was not saved. */
   keys: z.enum(['saved', 'left_out', 'none']).default('none'),
+  /** What the operator has chosen to leave out. `state` includes the keys. Releases up to 0.8.0 record none. */
+  waived: z.enum(['keys', 'state']).optional(),
   /** What this run has added. */
   written: z.object({ blocks: count, bytes: count }),
   /** The SHA-256 of each file of each part. */

@@ -4,7 +4,19 @@ import { refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
-import { manifestFile, partFile, readCatalog, recordIds, type Snapshot, snapshotOf, standingPacks, viewOf, writeRecord } from './catalog.ts'
+import {
+  lackOf,
+  manifestFile,
+  omissionOf,
+  partFile,
+  readCatalog,
+  recordIds,
+  type Snapshot,
+  snapshotOf,
+  standingPacks,
+  viewOf,
+  writeRecord
+} from './catalog.ts'
 import { documentBytes, type Manifest, type Start, type Verdict } from './documents.ts'
 import { packLinks, unpackLinks } from './index-file.ts'
 import { PackWriter } from './pack-writer.ts'
@@ -30,6 +42,7 @@ interface Ending {
   readonly logIndex?: number
   readonly continues?: readonly string[]
   readonly keys?: Manifest['keys']
+  readonly waived?: Manifest['waived']
   readonly trend?: Manifest['trend']
   readonly details?: unknown
 }
@@ -111,27 +124,39 @@ export class SnapshotDraft {
   }
 
   /**
-   * @param options.isComplete it is not, whatever this says, if a root is missing that the cluster has had, or if it is unconfirmed
+   * @param options.isComplete it is not, whatever this says, if a root is missing that the cluster has had, if it is unconfirmed, or if it
+   * lacks the keys or the state and that is not `waived`
    * @throws ClusterError `refused` if blocks that the run has relied on may be gone
    */
-  async commit({ isComplete, isUnconfirmed, logIndex, continues = [], keys = 'none', trend, details = null }: Ending): Promise<Snapshot> {
+  async commit({
+    isComplete,
+    isUnconfirmed,
+    logIndex,
+    continues = [],
+    keys = 'none',
+    waived,
+    trend,
+    details = null
+  }: Ending): Promise<Snapshot> {
     const { target, clock } = this.#parts
     const { id, start, signal } = this.#settings
     await this.flush()
     await this.write('roots', '')
     for (const writer of this.#writers.values()) await writer.end()
     const view = viewOf(this.#catalog, { added: this.#packs.stored })
+    const parts = Object.fromEntries(this.#writers.entries().map(([part, { hashes }]) => [part, hashes]))
     const manifest: Manifest = {
       ...start,
       ...this.#counts,
-      isComplete: isComplete && !isUnconfirmed && this.#counts.missingPins === 0,
+      isComplete: isComplete && !isUnconfirmed && this.#counts.missingPins === 0 && lackOf({ parts, keys, waived }) === undefined,
       ...(isUnconfirmed && { isUnconfirmed }),
       ...(logIndex !== undefined && { logIndex }),
       continues: [...continues],
       keys,
+      ...(waived && waived === omissionOf({ parts, keys }) && { waived }),
       ...(trend && { trend }),
       written: this.written,
-      parts: Object.fromEntries(this.#writers.entries().map(([part, { hashes }]) => [part, hashes])),
+      parts,
       ...view,
       details
     }

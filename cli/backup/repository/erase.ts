@@ -155,7 +155,7 @@ class Search implements RemainderStore {
     const [block] = await Array.fromAsync(this.#blocks.read([cid], 0, this.#repository.options))
     const bytes = block && !flawOf(block) ? block.bytes : undefined
     if (bytes === undefined && stored.copies[0].isSound)
-      throw refused(`nothing was erased, because the block ${cid} is damaged: run flotilla backup check --read-data, then this again`)
+      throw refused(`nothing was erased, because the block ${cid} is damaged: run flotilla backup check, then this again`)
     return { bytes, links: unpackLinks(stored.links) }
   }
 

@@ -19,7 +19,7 @@ import { type Entry, sectionOf } from './index-file.ts'
 import { readIndex, readPack } from './pack-reader.ts'
 import { PackWriter } from './pack-writer.ts'
 import type { Repository } from './repository.ts'
-import { countsAsComplete, keptBy, type Policy, seriesOf } from './retention.ts'
+import { countsAsComplete, hasAllContent, keptBy, type Policy, seriesOf } from './retention.ts'
 import type { StoredBlocks } from './stored-blocks.ts'
 import { Survey } from './survey.ts'
 import { ignoring, TargetError } from './target.ts'
@@ -101,9 +101,14 @@ function choose(snapshots: readonly Snapshot[], { policy, remove = [] }: PruneOp
   const unknown = remove.find(id => !snapshots.some(snapshot => snapshot.id === id))
   if (unknown !== undefined) throw refused(`there is no snapshot ${unknown}: flotilla backup ls lists them`)
   const left = snapshots.filter(({ id }) => !remove.includes(id))
-  const last = snapshots.findLast(countsAsComplete)
-  if (last !== undefined && !left.some(countsAsComplete))
-    throw refused(`${last.id} is the last complete snapshot, and is never removed: make a new one first`)
+  for (const [what, isGood] of [
+    ['complete snapshot', countsAsComplete],
+    ['snapshot with all content', hasAllContent]
+  ] as const) {
+    const last = snapshots.findLast(isGood)
+    if (last !== undefined && !left.some(isGood))
+      throw refused(`${last.id} is the last ${what}, and is never removed: make a new one first`)
+  }
   const rules = policy && keptBy(policy, left)
   const drops = snapshotsBeforeDrops(snapshots)
   const reasonsFor = ({ id }: Snapshot) => [...(rules?.get(id) ?? []), ...(drops.has(id) ? [dropRule] : [])]
@@ -129,9 +134,7 @@ function runOf({ name }: Pack): string {
 }
 
 function damageFound(what: string): Error {
-  return refused(
-    `the prune has stopped, because ${what}: run flotilla backup check --read-data, then flotilla backup create, which repairs`
-  )
+  return refused(`the prune has stopped, because ${what}: run flotilla backup check, then flotilla backup create, which repairs`)
 }
 
 interface Work extends Pick<PrunePlan, 'removed' | 'unused' | 'rewritten'> {

@@ -16,7 +16,10 @@ const periods = {
 } satisfies Record<string, (snapshot: Dated) => string | number>
 
 type Period = keyof typeof periods
-type Dated = Pick<Snapshot, 'id' | 'time' | 'cluster' | 'origins' | 'prefix' | 'keys' | 'isComplete' | 'isUnconfirmed' | 'state'>
+type Dated = Pick<
+  Snapshot,
+  'id' | 'time' | 'cluster' | 'origins' | 'prefix' | 'keys' | 'isComplete' | 'hadAllContent' | 'isUnconfirmed' | 'state'
+>
 
 /** For each kind of period, how many of the latest that have a snapshot keep their last one. */
 export type Policy = Readonly<Partial<Record<Period, number>>>
@@ -40,15 +43,20 @@ export function seriesOf({ cluster, origins, prefix }: Pick<Snapshot, 'cluster' 
 }
 
 /** An unverified snapshot counts, because a prune verifies what it keeps before it removes anything. */
-export function countsAsComplete({ isComplete, state }: Dated): boolean {
-  return isComplete && (state === 'complete' || state === 'unverified')
+export function hasAllContent({ hadAllContent, state }: Dated): boolean {
+  return hadAllContent && state !== 'damaged' && state !== 'unreadable'
+}
+
+export function countsAsComplete(snapshot: Dated): boolean {
+  return snapshot.isComplete && hasAllContent(snapshot)
 }
 
 /**
- * Applies the policy to each series three times: to its complete snapshots, so that failed runs never push those out; to those that were
- * complete when made, because a check records a passing read error as damage; and to all, so that the latest work stays although one pin is
- * lost for good. Every rule keeps the last one. Private keys stay while later runs leave them out. An unreadable snapshot always stays,
- * because nothing says what it holds. Each series is also judged without its unconfirmed snapshots, so that those push out no other.
+ * Applies the policy to each series three times: to the snapshots with all content, so that failed runs never push those out; to those that
+ * had it when made, because a check records a passing read error as damage; and to all, so that the latest work stays although one pin is
+ * lost for good. Every rule keeps the last one. While later runs leave out the private keys, the last snapshot with keys and the last
+ * complete one stay. An unreadable snapshot always stays, because nothing says what it holds. Each series is also judged without its
+ * unconfirmed snapshots, so that those push out no other.
  *
  * @param snapshots the oldest first
  * @returns the rules that keep each, by id
@@ -59,13 +67,15 @@ export function keptBy(policy: Policy, snapshots: readonly Dated[]): ReadonlyMap
   const allSeries = [...Map.groupBy(snapshots.toReversed(), seriesOf).values()]
   const confirmedSeries = allSeries.map(series => series.filter(({ isUnconfirmed }) => !isUnconfirmed))
   for (const series of [...confirmedSeries, ...allSeries]) {
-    for (const candidates of [series.filter(countsAsComplete), series.filter(({ isComplete }) => isComplete), series])
+    for (const candidates of [series.filter(hasAllContent), series.filter(({ hadAllContent }) => hadAllContent), series])
       for (const [name, periodOf] of Object.entries(periods)) {
         const lastOfEach = Map.groupBy(candidates, (snapshot): string | number => periodOf(snapshot)).values()
         for (const [last] of lastOfEach.take(policy[name as Period] ?? 0)) if (last) keep(last, name)
       }
     const keyed = series.find(({ keys, state }) => keys !== 'left_out' && state !== 'unreadable')
     if (keyed?.keys === 'saved' && !kept.has(keyed.id)) keep(keyed, 'keys')
+    const complete = series.find(countsAsComplete)
+    if (complete !== undefined && !kept.has(complete.id)) keep(complete, 'last complete')
   }
   for (const snapshot of snapshots) if (snapshot.state === 'unreadable') keep(snapshot, 'unreadable')
   return kept

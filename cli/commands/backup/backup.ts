@@ -13,7 +13,7 @@ import { expectCommand } from './expect.ts'
 import { getCommand, listFiles } from './files.ts'
 import { diffCommand, listPins, prefixOption } from './pins.ts'
 import { pruneCommand } from './prune.ts'
-import { openRepository, snapshotJson, unconfirmedWarning, withTarget } from './repository.ts'
+import { describeWaived, omissions, openRepository, snapshotJson, unconfirmedWarning, withTarget } from './repository.ts'
 import { restoreCommand } from './restore.ts'
 
 const listCommand = command({
@@ -26,7 +26,7 @@ const listCommand = command({
       .option('prefix', prefixOption)
       .option('recursive', { type: 'boolean', alias: 'r', default: false, describe: 'Also list the files in subfolders' })
       .epilogue(
-        'STATE is "complete" if every pin was saved and no damage is known; "incomplete" if create could not save everything, or had no majority; "damaged" if ' +
+        'STATE is "complete" if everything was saved and no damage is known; "incomplete" if create could not save everything, or had no majority; "damaged" if ' +
           'saved pins lack blocks; "unverified" if something was lost since the last check; "unreadable" if its own files are damaged.'
       ),
   async handler({ what, ...options }) {
@@ -82,8 +82,11 @@ function describeLimits({ erasedPins, isUnconfirmed }: Snapshot): string {
   return isUnconfirmed ? `${erased}; ${unconfirmedWarning}` : erased
 }
 
-function describeState({ state, verdict, missingPins, neverHadPins }: Snapshot): string {
+function describeState(snapshot: Snapshot): string {
+  const { state, verdict, missingPins, neverHadPins, lacks } = snapshot
   if (state === 'damaged') return `damaged: ${counted(Number(verdict), 'pin')}`
-  if (state === 'complete' && neverHadPins > 0) return `complete; ${counted(neverHadPins, 'pin')} never arrived`
-  return state === 'incomplete' && missingPins > 0 ? `incomplete: ${counted(missingPins, 'pin')}` : state
+  if (state === 'complete')
+    return `complete${describeWaived(snapshot)}${neverHadPins > 0 ? `; ${counted(neverHadPins, 'pin')} never arrived` : ''}`
+  const missing = [...(missingPins > 0 ? [counted(missingPins, 'pin')] : []), ...(lacks ? [`without ${omissions[lacks]}`] : [])]
+  return state === 'incomplete' && missing.length > 0 ? `incomplete: ${missing.join(', ')}` : state
 }

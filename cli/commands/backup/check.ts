@@ -6,7 +6,7 @@ import type { Cid } from '../../../src/types.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { CheckOptions, CheckResult } from '../../backup/repository/check.ts'
 import { command } from '../../command.ts'
-import { Failed, type ProgressLine, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
+import { Failed, incompleteExitCode, type ProgressLine, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
 import { Reporter } from './reporter.ts'
 import { openRepository, unconfirmedWarning, withTarget } from './repository.ts'
 
@@ -15,38 +15,47 @@ export const checkCommand = command({
   describe: 'Verify a backup, name what is damaged, and mark it for the next create to repair',
   builder: parser =>
     withTarget(parser)
-      .option('read-data', { type: 'boolean', default: false, describe: 'Also read every pack, and verify each block against its CID' })
+      .option('read-data', {
+        type: 'boolean',
+        default: true,
+        describe: 'Verify each block against its CID; --no-read-data reads only the index'
+      })
       .option('share', {
         type: 'string',
         describe: 'Read only a share of the packs: 5% of them at random, or the second of seven fixed groups with 2/7'
       })
-      .example('$0 backup check /mnt/backup', 'reads snapshots and index: is every block in a pack that exists?')
+      .example('$0 backup check /mnt/backup', 'reads every block')
       .example('$0 backup check /mnt/backup --share $(date +%u)/7', 'reads all data once a week')
-      .epilogue('The exit code is 1 if a snapshot is damaged, or if new damage was found. --json prints each finding, then a summary.'),
+      .epilogue(
+        'The exit code is 1 if a snapshot is damaged, or if new damage was found, and 3 if the latest snapshot is incomplete. --json prints each finding, then a summary.'
+      ),
   async handler({ target, readData, share, json, host }) {
     const isInShare = share === undefined ? undefined : parseShare(share)
     // Recorded damage may have been a passing read error, which only another reading clears.
     const reads: CheckOptions['reads'] = (pack, { isDamaged }) => (isInShare ? isDamaged || isInShare(pack) : readData)
     const reporter = new Reporter('check', { host, target })
-    const result = await checkAndPrint(target, { reads, json }).catch(reporter.fail)
+    const { result, isLatestIncomplete } = await checkAndPrint(target, { reads, json }).catch(reporter.fail)
     const damagedSnapshots = Object.values(result.verdicts).filter(verdict => verdict !== 0).length
     await reporter.report({ damagedSnapshots, failure: isBad(result) && !result.isRecorded ? 'unrecorded' : undefined })
     if (isBad(result)) throw new Failed()
+    if (isLatestIncomplete) throw new Failed(undefined, { exitCode: incompleteExitCode })
   }
 })
 
 async function checkAndPrint(
   target: string,
   { reads, json }: Pick<CheckOptions, 'reads'> & { readonly json: boolean }
-): Promise<CheckResult> {
+): Promise<{ readonly result: CheckResult; readonly isLatestIncomplete: boolean }> {
   await using session = await openRepository(target, 'check')
   const { checkRepository } = await import('../../backup/repository/check.ts')
   const findings = new Findings(session.progress, json)
   const result = await checkRepository(session.repository, { reads, onDamagedBlock: findings.addBlock, onDamagedPin: findings.addPin })
   session.progress.clear()
-  if (json) printJson(resultJson(result))
-  else printLines([...findings.lines(), ...summaryOf(result, session.repository.snapshots)])
-  return result
+  const { snapshots } = session.repository
+  const isLatestIncomplete = snapshots.at(-1)?.isComplete === false
+  if (json) printJson({ ...resultJson(result), is_ok: !isBad(result) && !isLatestIncomplete })
+  else printLines([...findings.lines(), ...summaryOf(result, snapshots)])
+  return { result, isLatestIncomplete }
 }
 
 /** @returns whether a pack is in the share @throws ClusterError `invalid` */
@@ -113,8 +122,7 @@ function* summaryOf(result: CheckResult, snapshots: readonly Snapshot[]): Iterab
       ? `snapshot ${id} cannot be read: if the storage works and another check says the same, remove it with flotilla backup prune --remove ${id}`
       : `snapshot ${id} has ${counted(verdict, 'damaged pin')}`
   if (rebuiltIndexes > 0) yield `The index of ${counted(rebuiltIndexes, 'pack')} was lost or damaged, and was made again from the data.`
-  const data =
-    read.packs === 0 ? 'No data was read; --read-data does that' : `Read ${counted(read.packs, 'pack')}, ${sizeOrDash(read.bytes)}`
+  const data = read.packs === 0 ? 'No data was read' : `Read ${counted(read.packs, 'pack')}, ${sizeOrDash(read.bytes)}`
   yield `Checked ${counted(snapshots.length, 'snapshot')} with ${counted(blocks, 'block')} in ${counted(packs, 'pack')}. ${data}.`
   if (!isRecorded) yield 'The result could not be written to the target, so ls and create do not know it: check again where you can write.'
   else if (bad.some(([, verdict]) => verdict !== 'unreadable'))
@@ -124,8 +132,8 @@ function* summaryOf(result: CheckResult, snapshots: readonly Snapshot[]): Iterab
   else if (read.packs === packs) yield 'No damage was found.'
   else yield `Nothing is missing or cut short. The bytes of ${counted(packs - read.packs, 'pack')} were not verified.`
   for (const { id, isUnconfirmed } of snapshots) if (isUnconfirmed) yield `The snapshot ${id} ${unconfirmedWarning}.`
-  const incomplete = snapshots.filter(({ isComplete, isUnconfirmed, missingPins }) =>
-    isUnconfirmed ? missingPins > 0 : !isComplete
+  const incomplete = snapshots.filter(({ isComplete, isUnconfirmed, missingPins, lacks }) =>
+    isUnconfirmed ? missingPins > 0 || lacks : !isComplete
   ).length
   if (incomplete > 0) yield `${counted(incomplete, 'snapshot')} did not get everything when made: see flotilla backup ls.`
 }
@@ -134,7 +142,6 @@ function resultJson(result: CheckResult) {
   const { verdicts, blocks, packs, read, rebuiltIndexes, damagedPacks, isRecorded } = result
   return {
     type: 'summary',
-    is_ok: !isBad(result),
     snapshots: Object.entries(verdicts).map(([id, verdict]) => ({ id, damaged_pins: verdict === 'unreadable' ? null : verdict })),
     blocks,
     packs,

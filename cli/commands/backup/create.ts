@@ -10,7 +10,7 @@ import { failureOf, identifyTarget, RefusedRun, reportBackup } from '../../backu
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, shellWord, sizeOrDash } from '../../output.ts'
-import { openRepository, snapshotJson, unconfirmedWarning } from './repository.ts'
+import { describeWaived, omissions, openRepository, snapshotJson, unconfirmedWarning } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 export const createCommand = command({
@@ -18,6 +18,11 @@ export const createCommand = command({
   describe: 'Save the content, the pins, tokens, names, published pinsets and deny rules',
   builder: parser =>
     withTransfer(parser)
+      .option('without-keys', {
+        type: 'boolean',
+        describe: 'Leave out the private keys; names and published pinsets then change in a restore'
+      })
+      .option('only-pins', { type: 'boolean', describe: 'Save only the pins and their content, for which a token that may read is enough' })
       .option('change-passphrase', { type: 'boolean', describe: 'Accept a new passphrase; earlier snapshots keep theirs' })
       .option('new-target', { type: 'boolean', describe: 'Accept that a target which had a backup is empty, as after replacing its disk' })
       .option('max-drop', {
@@ -29,10 +34,11 @@ export const createCommand = command({
       .example('$0 backup create /mnt/backup --passphrase-file pass.txt', 'stores only new blocks; resumes after an interruption')
       .example('$0 backup create s3://bucket/ann --prefix ann/', 'the pins of one customer')
       .epilogue(
-        'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks content that the cluster has had; those pins are named. ' +
+        'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks content that the cluster has had, the private keys, or the tokens and names. ' +
           'It is also 3 if the cluster has no majority: the snapshot then has the state of one peer, and may lack the latest changes.'
       ),
-  async handler({ target, json, maxDrop, prefix = '', ...options }) {
+  async handler({ target, json, maxDrop, prefix = '', withoutKeys, onlyPins, ...options }) {
+    const waived = onlyPins ? 'state' : withoutKeys ? 'keys' : undefined
     await using client = connect(options)
     const caller = await client.caller()
     if (caller.prefix !== '') {
@@ -41,10 +47,11 @@ export const createCommand = command({
     }
     const run = { scope: 'whole', target, startedAt: systemClock.wallMs() } as const
     const report = async (outcome: Omit<BackupReport, 'scope' | 'target' | 'durationMs'>) => {
-      const note = prefix === '' && caller.may === 'administer' ? await reportBackup(client, { ...run, ...outcome }) : undefined
+      const note =
+        prefix === '' && !onlyPins && caller.may === 'administer' ? await reportBackup(client, { ...run, ...outcome }) : undefined
       if (note !== undefined) noteLine(note)
     }
-    const { created, unsaved } = await create(client, target, { ...options, prefix, dropShareMax: maxDrop }).catch(async error => {
+    const { created, unsaved } = await create(client, target, { ...options, prefix, waived, dropShareMax: maxDrop }).catch(async error => {
       await report({ isComplete: false, pins: 0, missingPins: 0, failure: failureOf(error) })
       throw error
     })
@@ -77,13 +84,13 @@ function parseMaxDrop(text: string): number {
   throw invalid(`--max-drop takes a percentage like 20%, not "${text}"`)
 }
 
-interface RunOptions extends PassphraseOptions, Pick<CreateOptions, 'prefix' | 'changePassphrase' | 'dropShareMax'> {
+interface RunOptions extends PassphraseOptions, Pick<CreateOptions, 'prefix' | 'waived' | 'changePassphrase' | 'dropShareMax'> {
   readonly limitRate: number | undefined
   readonly newTarget: boolean | undefined
 }
 
 async function create(client: FlotillaClient, target: string, { limitRate, newTarget, ...options }: RunOptions) {
-  const passphrase = await readPassphrase(options, { isNew: true })
+  const passphrase = options.waived ? undefined : await readPassphrase(options, { isNew: true })
   const onEmpty = newTarget ? undefined : await refusalIfKnown(client, target)
   const [{ createSnapshot }, { Meter }] = await Promise.all([import('../../backup/create.ts'), import('../../backup/meter.ts')])
   await using session = await openRepository(target, 'create', { onEmpty })
@@ -118,7 +125,13 @@ function* summaryOf({ snapshot, state, repaired, changes }: Created, targetId: s
   if (neverHadPins > 0) yield `Listed without content, which the cluster never had: ${counted(neverHadPins, 'pin')}.`
   for (const { snapshot, damagedPins } of repaired)
     yield `The snapshot ${snapshot.id} ${damagedPins === 0 ? 'is repaired' : `still has ${counted(damagedPins, 'damaged pin')}`}.`
-  if (snapshot.isComplete) yield `The snapshot ${id} is complete.`
+  if (snapshot.isComplete) yield `The snapshot ${id} is complete${describeWaived(snapshot)}.`
   if (snapshot.isUnconfirmed) yield `The snapshot ${id} ${unconfirmedWarning}.`
   if (missingPins > 0) yield `The snapshot ${id} is INCOMPLETE: it lacks content of ${counted(missingPins, 'pin')}.`
+  if (snapshot.lacks) yield `The snapshot ${id} is INCOMPLETE: it lacks ${omissions[snapshot.lacks]}. ${remedies[snapshot.lacks]}.`
 }
+
+const remedies = {
+  keys: 'Give --passphrase-file to save them encrypted, or --without-keys to do without them',
+  state: 'Use a token that may administer, or give --only-pins to do without them'
+} as const

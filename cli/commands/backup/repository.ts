@@ -81,6 +81,13 @@ export async function openRepository(
 /** What every command says of an unconfirmed snapshot. */
 export const unconfirmedWarning = 'was made without a majority, and may lack the latest changes'
 
+export const omissions = { keys: 'the private keys', state: 'the tokens, names, published pinsets and deny rules' } as const
+
+/** Follows the word "complete". */
+export function describeWaived({ waived }: Snapshot): string {
+  return waived ? `, except for ${omissions[waived]}, as was asked` : ''
+}
+
 export function snapshotJson({
   id,
   time,
@@ -93,6 +100,8 @@ export function snapshotJson({
   written,
   state,
   isUnconfirmed = false,
+  lacks,
+  waived,
   verdict
 }: Snapshot): Json {
   return {
@@ -100,6 +109,8 @@ export function snapshotJson({
     time: new Date(time).toISOString(),
     state,
     is_unconfirmed: isUnconfirmed,
+    ...(lacks && { lacks }),
+    ...(waived && { waived }),
     cluster,
     prefix,
     pins,

@@ -1,15 +1,17 @@
 /** `flotilla backup restore`: its options and its summary. */
-import { ClusterError, invalid } from '../../../src/errors.ts'
+import type { FlotillaClient } from '../../../src/client/node-client.ts'
+import { ClusterError, invalid, refused } from '../../../src/errors.ts'
 import { parseCid } from '../../../src/text/codec.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Restored, Unrestored } from '../../backup/restore.ts'
 import type { RestoreSize } from '../../backup/restore-size.ts'
 import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state.ts'
 import { command } from '../../command.ts'
+import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
-import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, sizeOrDash } from '../../output.ts'
-import { openRepository, unconfirmedWarning } from './repository.ts'
+import { Failed, formatUtc, incompleteExitCode, noteLine, type ProgressLine, printJson, printLines, sizeOrDash } from '../../output.ts'
+import { omissions, openRepository, unconfirmedWarning } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 /** The options that choose a snapshot, or what is taken from it. */
@@ -42,6 +44,7 @@ export const restoreCommand = command({
       })
       .option('remainders', { type: 'boolean', describe: 'Pin what "backup erase" has left of a pin, under its new CID' })
       .options(restoreStateOptions)
+      .option('yes', { ...yesOption, describe: 'Confirm that the saved cluster is gone, so that this one may take over its IPNS names' })
       .example('$0 backup restore /mnt/backup --passphrase-file pass.txt', 'everything; resumes after an interruption')
       .example('$0 backup restore /mnt/backup --prefix ann/ --at 2026-05-11', 'what one customer had on that day')
       .epilogue('A pin counts as restored when a Kubo has pinned all of it. If some are not, they are listed, and the exit code is 3.'),
@@ -95,14 +98,17 @@ export const restoreCommand = command({
       pinsIncomplete,
       meter,
       onUnrestored: leftOut.add,
-      onState
+      onState,
+      onKeys: options.yes || isTrial ? undefined : (origins: readonly string[]) => confirmTakeover(client, origins, progress)
     }
     const restored = await toItsEnd(signal, () =>
       snapshot ? restoreSnapshot(client, repository, snapshot, asked) : restoreLost(client, repository, asked)
     )
     const missing = leftOut.count('incomplete') + leftOut.count('failed')
     const lacksNamedPin = cids.length > 0 && leftOut.count('expired') + leftOut.count('never_had') > 0
-    const isComplete = missing === 0 && !lacksNamedPin && states.every(({ isWhole }) => isWhole)
+    const lack = cids.length > 0 || (snapshot?.lacks === 'keys' && options.withoutKeys) ? undefined : snapshot?.lacks
+    if (lack) say([`This snapshot is incomplete: it lacks ${omissions[lack]}.`])
+    const isComplete = missing === 0 && !lacksNamedPin && !lack && states.every(({ isWhole }) => isWhole)
     progress.clear()
     if (!json) printLines([...summaryOf(restored, { leftOut, sent: meter, isTrial, pinsIncomplete, isLost: !snapshot })])
     else
@@ -128,6 +134,18 @@ export const restoreCommand = command({
     if (!isComplete) throw new Failed(undefined, { exitCode: incompleteExitCode })
   }
 })
+
+/** Two clusters with the same keys would both sign the names, and the restored one wins. A rehearsal must not do that by default. */
+async function confirmTakeover(client: FlotillaClient, [origin]: readonly string[], progress: ProgressLine): Promise<void> {
+  for await (const { origins, continues = [] } of client.saveState())
+    if (origin === undefined || origins[0] === origin || continues.includes(origin)) return
+    else break
+  const what = 'this backup is of another cluster, and its private keys would take the IPNS names away from that one'
+  if (!canAsk()) throw refused(`${what}: give --yes if it is gone for good, or --without-keys for a rehearsal`)
+  progress.clear()
+  noteLine(`${what}; a rehearsal needs --without-keys`)
+  await confirm('Is that cluster gone for good?')
+}
 
 function describeSize({ pins, blocks, bytes, freeBytes }: RestoreSize): string {
   const free = freeBytes === null ? 'The free space of the Kubos is not known' : `The Kubos have ${sizeOrDash(freeBytes)} free`

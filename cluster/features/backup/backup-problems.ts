@@ -7,7 +7,7 @@ import type { BackupFailure, BackupStatus } from '../../../src/types.ts'
 import { type DetectedProblem, detected } from '../../health/problem.ts'
 import { type AgreedBackups, backupTable } from './backup-table.ts'
 import type { LedgerParts } from './ledger.ts'
-import { type AgreedTarget, targetTable } from './target-table.ts'
+import { type AgreedTarget, keysCause, targetTable } from './target-table.ts'
 
 type Parts = Pick<LedgerParts, 'pinset' | 'nowMs'>
 
@@ -105,11 +105,20 @@ function* targetProblems(target: WatchedTarget, nowMs: number): Iterable<Detecte
   if (pins > 0) {
     const what = `The backup of ${second(endedAt)} in ${name} lacks the content of ${counted(pins, 'pin')}`
     yield detected('backup-incomplete', { ...attributes, figures: { pins } }, what, seeOutput, lastComplete(target))
+  } else if (target.failures.some(({ cause }) => cause === keysCause)) {
+    const what = `The backup of ${second(endedAt)} in ${name} lacks the private keys, so a restore would lose the IPNS names`
+    yield detected(
+      'backup-incomplete',
+      { ...attributes, figures: { pins } },
+      what,
+      'give "flotilla backup create TARGET" a --passphrase-file'
+    )
   }
 }
 
 /** While `create` fails, the other commands mostly fail for the same reason, and are not reported. */
-function failedRuns({ id, name, failures, completeAt }: WatchedTarget): readonly DetectedProblem[] {
+function failedRuns({ id, name, completeAt, ...target }: WatchedTarget): readonly DetectedProblem[] {
+  const failures = target.failures.filter(({ cause }) => cause !== keysCause)
   const ofCreate = failures.filter(({ command }) => command === 'create')
   return (ofCreate.length > 0 ? ofCreate : failures).map(({ command, cause, endedAt }) => {
     const what = `The ${command === 'create' ? 'backup' : command} of ${second(endedAt)} in ${name} has failed`

@@ -25,6 +25,12 @@ export type AgreedTarget = z.infer<typeof shape>
 
 export const targetTable = defineTable({ name: 'backup-targets', value: shape, isInBackup: false, afterEtcdRestore: 'roll back' })
 
+/**
+ * The cause for a run that has saved all content, and is still incomplete, because it lacks the private keys. It is kept among the failures,
+ * so that peers of 0.8.0 report it too.
+ */
+export const keysCause = 'keys'
+
 export function runOf({ durationMs, isComplete, pins, missingPins, target, failure }: BackupReport, endedAt: number): AgreedTarget['last'] {
   return { endedAt, durationMs, isComplete: isComplete && missingPins === 0 && failure === undefined, pins, missingPins, target }
 }
@@ -36,21 +42,25 @@ export function completeAtAfter(before: number | null, { isComplete, endedAt, du
 
 /** Only `create` makes a row, because the target of a check or a prune may hold the backup of another cluster. */
 export function withReport(row: AgreedTarget | undefined, report: BackupReport, endedAt: number): AgreedTarget | undefined {
-  if (report.command !== undefined) return row && withOutcome(row, report, endedAt)
+  if (report.command !== undefined) return row && withOutcome(row, report, { cause: report.failure, endedAt })
   const last = runOf(report, endedAt)
   const { isComplete, missingPins } = last
-  const failure = report.failure ?? (isComplete || missingPins > 0 ? undefined : 'failed')
+  const failure = report.failure ?? (isComplete || missingPins > 0 ? undefined : keysCause)
   const before = row ?? { saved: null, completeAt: null, expected: null, failures: [], damagedSnapshots: 0, heldSnapshots: 0 }
-  const saved = failure === undefined ? { endedAt, missingPins } : before.saved
+  const saved = report.failure === undefined ? { endedAt, missingPins } : before.saved
   return withOutcome(
     { ...before, last, saved, isRepeated: row !== undefined, completeAt: completeAtAfter(before.completeAt, last) },
-    { ...report, failure },
-    endedAt
+    report,
+    { cause: failure, endedAt }
   )
 }
 
-function withOutcome(row: AgreedTarget, report: BackupReport, endedAt: number): AgreedTarget {
-  const { command = 'create', failure: cause, damagedSnapshots = row.damagedSnapshots, heldSnapshots = row.heldSnapshots } = report
+function withOutcome(
+  row: AgreedTarget,
+  report: BackupReport,
+  { cause, endedAt }: { readonly cause: string | undefined; readonly endedAt: number }
+): AgreedTarget {
+  const { command = 'create', damagedSnapshots = row.damagedSnapshots, heldSnapshots = row.heldSnapshots } = report
   const failures = row.failures.filter(failure => failure.command !== command)
   if (cause !== undefined) failures.push({ command, cause, endedAt })
   return { ...row, failures, damagedSnapshots, heldSnapshots }

@@ -4,9 +4,11 @@ import { test } from 'node:test'
 import { type Choice, chooseSnapshot } from '../../../cli/backup/choose-snapshot.ts'
 import { createSnapshot, type Unsaved } from '../../../cli/backup/create.ts'
 import { Meter } from '../../../cli/backup/meter.ts'
+import { snapshotOf } from '../../../cli/backup/repository/catalog.ts'
 import { Repository } from '../../../cli/backup/repository/repository.ts'
 import { type RestoreOptions, restoreLost, restoreSnapshot, type Unrestored } from '../../../cli/backup/restore.ts'
 import type { UnconfirmedOptions } from '../../../src/api/call-options.ts'
+import { nameJson } from '../../../src/api/names.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import { Secret } from '../../../src/secret.ts'
@@ -88,11 +90,19 @@ class World implements Disposable {
     target = this.target,
     signal = new AbortController().signal,
     passphrase = undefined as Secret<string> | undefined,
-    changePassphrase = false
+    changePassphrase = false,
+    waived = undefined as 'keys' | undefined
   } = {}) {
     await using repository = await this.#open(target, 'create', signal)
     const unsaved: Unsaved[] = []
-    const options = { prefix, passphrase, changePassphrase, meter: new Meter(this.clock), onUnsaved: (pin: Unsaved) => unsaved.push(pin) }
+    const options = {
+      prefix,
+      passphrase,
+      changePassphrase,
+      waived,
+      meter: new Meter(this.clock),
+      onUnsaved: (pin: Unsaved) => unsaved.push(pin)
+    }
     const created = await createSnapshot(this.saved.api, repository, options)
     this.machine.clock.jump(dayMs)
     return { ...created, unsaved: unsaved.map(({ cid, kind }) => [cid, kind]) }
@@ -252,6 +262,28 @@ test('a pin that arrives during the run is saved; one that is unpinned or denied
   const { snapshot, unsaved } = await world.create()
   assert.deepEqual(Object.fromEntries(unsaved), { [unpinned]: 'unpinned', [denied]: 'denied' })
   assert.deepEqual([snapshot.state, snapshot.pins, saved.read.includes(banned)], ['complete', 1, false])
+})
+
+test('a snapshot is incomplete if the content of a saved name goes during the run', async () => {
+  using world = new World()
+  const { saved } = world
+  const cid = world.pin(world.content.leaf('site'))
+  const created = '2026-05-11T10:17:41Z'
+  const name = nameJson.read(
+    { label: 'books', id: '', current: 1, versions: [{ number: 1, cid, created, state: 'pinned' }], created },
+    'name'
+  )
+  saved.state = { ...saved.state, names: [{ ...name, ipns: '', lastNumber: 1 }] }
+  saved.before = call => void (call === 'readBlocks' && saved.pins.delete(cid) && saved.blocks.of(former).delete(cid))
+  assert.partialDeepStrictEqual((await world.create()).snapshot, { state: 'incomplete', missingPins: 1 })
+})
+
+test('a snapshot that 0.8.0 has called complete without the keys is incomplete', async () => {
+  using world = new World()
+  world.publish()
+  const { snapshot } = await world.create()
+  const manifest = { ...snapshot, time: new Date(snapshot.time).toISOString(), isComplete: true }
+  assert.partialDeepStrictEqual(snapshotOf({ ...snapshot, manifest }), { state: 'incomplete', lacks: 'keys', hadAllContent: true })
 })
 
 test('what a garbage collection takes before it is pinned is sent again', async () => {
@@ -608,7 +640,12 @@ test('pins that the cluster never had spoil neither a snapshot nor its restore, 
   const dead = ['a', 'b', 'c', 'd', 'e'].map(name => world.dead(name))
   world.trees(3)
   world.publish()
-  assert.partialDeepStrictEqual((await world.create()).snapshot, { state: 'complete', pins: 8, missingPins: 0, neverHadPins: 5 })
+  assert.partialDeepStrictEqual((await world.create({ waived: 'keys' })).snapshot, {
+    state: 'complete',
+    pins: 8,
+    missingPins: 0,
+    neverHadPins: 5
+  })
   const { pins, unrestored } = await world.restore()
   assert.deepEqual([pins, unrestored.sort()], [3, dead.map(cid => [cid, 'never_had']).sort()])
   assert.deepEqual([world.fresh.pins.size, world.fresh.state.lists.length], [8, 1])

@@ -294,7 +294,7 @@ test('ls lists the pins of a snapshot by its printed time, and diff compares wit
       await draft.write('pins', exportLine(pin))
       await draft.addRoot({ cid: pin.cid, name: pin.name, isDirect: false, missing: pin.cid === d ? 'no copy' : undefined })
     }
-    return await draft.commit({ isComplete: true })
+    return await draft.commit({ isComplete: true, waived: 'state' })
   }
   const first = await snapshot('', { cid: a, name: 'ann/a' }, { cid: b, name: 'b' }, { cid: c, name: 'c' })
   const narrow = await snapshot('ann/', { cid: a, name: 'ann/a' })

@@ -38,9 +38,9 @@ test('check names a damaged block with its pin and snapshot, and fails; ls then 
   writeFileSync(join(w.path, 'packs', pack), bytes)
   const leaf = w.content.leaf('a 3')
 
-  const structure = await w.run('check')
-  const data = await w.run('check', '--read-data')
-  const [json, list] = [await w.run('check', '--json'), await w.run('ls')]
+  const structure = await w.run('check', '--no-read-data')
+  const data = await w.run('check')
+  const [json, list] = [await w.run('check', '--read-data', '--json'), await w.run('ls')]
 
   assert.deepEqual([structure.code, data.code, json.code, list.code], [0, 1, 1, 0])
   assert.match(structure.out, /No data was read.*\nNothing is missing or cut short. The bytes of \d+ packs were not verified.\n$/)

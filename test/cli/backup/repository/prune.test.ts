@@ -341,7 +341,7 @@ test('a prune stops at a damaged block that it would move, and deletes no pack t
   const pack = w.target.names('packs/').find(name => w.target.bytesOf(name).includes(bytes))!
   w.target.flip(pack, w.target.bytesOf(pack).indexOf(bytes))
 
-  await assert.rejects(w.machine.prune(w.target, keepLast), /is damaged or gone: run flotilla backup check --read-data/)
+  await assert.rejects(w.machine.prune(w.target, keepLast), /is damaged or gone: run flotilla backup check/)
 
   assert.ok(w.target.files.has(pack))
 })

@@ -104,7 +104,7 @@ test('a large part is split into files that cat and gunzip join, and a flipped b
   const draft = await repository.begin(blocks, { cluster: 'c', prefix: '' })
   await Promise.all(lines.map(line => draft.write('pins', line)))
   assert.deepEqual(await machine.list(target), [])
-  const snapshot = await draft.commit({ isComplete: true })
+  const snapshot = await draft.commit({ isComplete: true, waived: 'state' })
   const files = target.names(`snapshots/${snapshot.id}/pins.`)
 
   assert.equal(files.length, 3)

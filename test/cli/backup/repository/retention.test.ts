@@ -7,7 +7,18 @@ function snapshot(
   id: string,
   { state = 'complete' as SnapshotState, cluster = 'c', prefix = '', origins = ['o'], keys = 'none' as Snapshot['keys'] } = {}
 ) {
-  return { id, time: Date.parse(id), cluster, origins, prefix, keys, state, isComplete: state !== 'incomplete' }
+  const hadAllContent = state !== 'incomplete'
+  return {
+    id,
+    time: Date.parse(id),
+    cluster,
+    origins,
+    prefix,
+    keys,
+    state,
+    hadAllContent,
+    isComplete: hadAllContent && keys !== 'left_out'
+  }
 }
 
 function kept(rules: string, snapshots: readonly ReturnType<typeof snapshot>[]): string[] {
@@ -61,6 +72,14 @@ test('a snapshot is not pushed out by one of a new cluster with the same id, by 
   for (const later of [{ origins: ['new'] }, { origins: [] }, { keys: 'left_out' as const }])
     assert.deepEqual(kept('1', [saved, snapshot(second, later), snapshot(third, later)]), [first, third])
   assert.deepEqual(kept('1', [saved, snapshot(second, { keys: 'left_out' }), snapshot(third, { keys: 'saved' })]), [third])
+})
+
+test('a year of snapshots that lack only the keys keeps the last complete one and the last with all content, and no more', () => {
+  const day = (at: number) => new Date(Date.UTC(2027, 0, 1 + at)).toISOString().slice(0, 10)
+  const nights = Array.from({ length: 365 }, (_, at) =>
+    snapshot(day(at), { keys: at < 9 ? 'none' : 'left_out', state: at < 300 ? 'complete' : 'incomplete' })
+  )
+  assert.deepEqual(kept('2', nights), [8, 298, 299, 363, 364].map(day))
 })
 
 test('an unconfirmed snapshot pushes out no other, and goes once later ones are made', () => {
