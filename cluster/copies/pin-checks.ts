@@ -1,6 +1,6 @@
 /** Has the holders read their copies, and joins their results. A holder that gives none counts as a failure. */
 import { z } from 'zod'
-import type { CheckOptions, CheckProgress } from '../../src/api/core.ts'
+import type { CheckOptions, CheckProgress } from '../../src/api/checks.ts'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { merged } from '../../src/runtime/merged.ts'
@@ -56,7 +56,7 @@ export class PinChecks {
     )
   }
 
-  /** See `CoreApi.checkPins`. */
+  /** See `ChecksApi.checkPins`. */
   async *check({ cid, signal }: CheckOptions = {}): AsyncIterable<CheckProgress> {
     const { pinset, members } = this.#parts
     const pin = cid === undefined ? null : ((await pinset.get(cid)) ?? throwNotPinned(cid))

@@ -1,6 +1,7 @@
 /** Passes each call of the core to the part that answers it. Each feature brings its own calls. */
 
 import type { Signed } from '../../src/api/call-options.ts'
+import type { ChecksApi } from '../../src/api/checks.ts'
 import type { CoreApi } from '../../src/api/core.ts'
 import { formatInvitation, reachable } from '../../src/api/json/invitation-line.ts'
 import { type PinSizesApi, sizedPinsMax } from '../../src/api/pin-sizes.ts'
@@ -20,7 +21,7 @@ import { planned } from '../placement/plan.ts'
 import { withMatched } from '../state/indexes/pin-match.ts'
 import type { Core } from './core.ts'
 
-export function coreApi(core: Core): CoreApi & StopPlanApi & ReplicationApi & PinSizesApi {
+export function coreApi(core: Core): CoreApi & ChecksApi & StopPlanApi & ReplicationApi & PinSizesApi {
   const { self, settings, pinset, pins, changes, transfer, owners, content, health, events, activity, lists } = core
   const { consensus, requireState, requireFresh, isCutOff } = core.agreed
   const { roster, candidates, absences, duties, invitations, removal, peers, secrets, time } = core.peers

@@ -6,7 +6,6 @@ import type { CoreApi } from './core.ts'
 import type { Declarations } from './declaration.ts'
 import { doc } from './descriptions.ts'
 import { blockCidsJson, blockFindingJson, blockListLimit } from './json/blocks.ts'
-import { checkProgressJson } from './json/checks.ts'
 import { invitationJson, newInvitationJson } from './json/invitations.ts'
 import { eventJson } from './json/monitoring.ts'
 import { overviewJson } from './json/overview.ts'
@@ -147,17 +146,6 @@ export const coreCalls: Declarations<CoreApi> = {
     },
     yields: pinStatusJson,
     client: { isRecent: false }
-  },
-  checkPins: {
-    route: 'POST /checks',
-    doc: doc('reads and repairs the copies of pins, and tells the result', { id: 'check_pins', errors: { 404: 'the CID is not pinned' } }),
-    right: 'pin',
-    customers: 'filtered',
-    options: { cid: param.parsed('cid', parseCid, doc('the pin to check', { absent: 'all pins' })) },
-    isStrict: true,
-    isEndless: true,
-    yields: checkProgressJson,
-    client: { isRepeatable: true, endsWithDone: true }
   },
   cancel: {
     route: 'DELETE /pins/:cid/operation',

@@ -38,20 +38,6 @@ import type {
 import type { ListOptions, OfOwner, ReadOptions, Scoped, Signed, Staging, UnconfirmedOptions } from './call-options.ts'
 import type { PinPage } from './pin-page.ts'
 
-export interface CheckOptions extends Abortable {
-  /** Default: all pins. */
-  readonly cid?: Cid | undefined
-}
-
-export interface CheckProgress {
-  /** The copies that were checked so far, and the bytes that were read, on all holders. */
-  readonly copies: number
-  readonly bytes: number
-  /** The copies that have turned out damaged, incomplete or unchecked since the last item. Without a CID, any copy of that peer may be. */
-  readonly failures: readonly { readonly cid: Cid | null; readonly peer: PeerId; readonly peerName: string; readonly error: string }[]
-  readonly done: boolean
-}
-
 export interface CoreApi {
   /** The answering peer. Works at any time, also without a quorum or Kubo. */
   id(options?: Abortable): Promise<PeerInfo>
@@ -222,13 +208,6 @@ export interface CoreApi {
   recoverAll(
     options?: { local?: boolean | undefined; scrub?: 'background' | 'full' | 'none' | undefined } & Abortable
   ): AsyncIterable<PinStatus>
-
-  /**
-   * Has every holder read all blocks of one pin or of all, and repair what is damaged. It takes as long as that takes, and yields the
-   * progress every few seconds. The copies are intact if no item has a failure, up to the last one, which is `done`.
-   * @throws ClusterError `not_pinned`, `not_ready`
-   */
-  checkPins(options?: CheckOptions): AsyncIterable<CheckProgress>
 
   /**
    * The latest decisions and observations of the peers, the oldest first. Each peer keeps its latest 5,000 events; peers that do not answer

@@ -2,7 +2,6 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Random } from '../sim/random.ts'
 import { bin } from '../support/command.ts'
 import { freeBase } from '../support/ports.ts'
 import { released, releasedProgram } from '../support/releases.ts'
@@ -11,7 +10,7 @@ import { Cluster, type Machine } from './cluster.ts'
 import { Customers, owners } from './customers.ts'
 import { flipByte, kill, sicken } from './faults.ts'
 import { bytesOf, type Ledger } from './ledger.ts'
-import { flotilla, Kubo, Service } from './programs.ts'
+import { type CommandOptions, flotilla, Kubo, Service } from './programs.ts'
 import { startProxies } from './proxies.ts'
 import type { Resources } from './resources.ts'
 import { type Run, waitFor } from './run.ts'
@@ -130,7 +129,7 @@ async function startBackups(run: Run, cluster: Cluster) {
   const passphrase = { FLOTILLA_BACKUP_PASSPHRASE: randomBytes(16).toString('hex') }
   const secrets = { FLOTILLA_TOKEN: token.token.reveal(), ...passphrase }
   for (const secret of Object.values(secrets)) run.secrets.add(secret)
-  type Options = { readonly killer?: Random; readonly signal?: AbortSignal; readonly cache?: string }
+  type Options = Pick<CommandOptions, 'killer' | 'signal' | 'mayBeIncomplete'> & { readonly cache?: string }
   const backup = async ([verb = '', ...words]: readonly string[], { cache = 'cache', ...options }: Options = {}) => {
     // A new cluster does not know the token yet.
     const variables = { ...(verb === 'restore' ? passphrase : secrets), XDG_CACHE_HOME: join(run.folder, 'data', cache) }

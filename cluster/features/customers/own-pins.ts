@@ -4,8 +4,9 @@
  */
 
 import type { ListOptions, ReadOptions, TokenScope } from '../../../src/api/call-options.ts'
+import type { CheckOptions, CheckProgress } from '../../../src/api/checks.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
-import type { AgreedPin, CheckOptions, CheckProgress, PinCall, StatusesOptions } from '../../../src/api/core.ts'
+import type { AgreedPin, PinCall, StatusesOptions } from '../../../src/api/core.ts'
 import { underPrefix } from '../../../src/api/customers.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../src/api/feed.ts'
 import { pagesOf } from '../../../src/api/pin-page.ts'

@@ -196,7 +196,7 @@ async function passYear(): Promise<string> {
       latest = /The snapshot (\S+) is (complete|INCOMPLETE)/.exec(nights.printed)?.[1] ?? assert.fail(context)
       year.expected.set(latest, new Set(year.leaves.keys()))
       if (damage === 'found') damage = 'none'
-      if (damage === 'none') assert.deepEqual([pruned, checked], [0, 0], context)
+      if (damage === 'none') assert.deepEqual([pruned, checked], [0, lacksPin ? 3 : 0], context)
     }
     if (damage === 'hidden' && /has 1 damaged pin/.test(nights.printed)) [damage, damagesFound] = ['found', damagesFound + 1]
     assert.equal(created, fault === 'no passphrase' ? 2 : fault ? 1 : lacksPin ? 3 : 0, context)

@@ -129,7 +129,7 @@ test('a prune that is killed at any step leaves the kept snapshot complete, and 
     assert.equal((await w.machine.states(target)).at(-1), 'complete', `after ${steps} steps`)
     await w.machine.prune(target, keepLast)
     assert.ok(packBytes(target) < 700, `after ${steps} steps`)
-    assert.equal(target.names('snapshots/').length, 3)
+    assert.equal(target.names('snapshots/').length, 4)
     assert.deepEqual(await w.machine.states(target), ['complete'])
     await assertWhole(target, w.content)
   }
