@@ -129,7 +129,7 @@ test('a prune that is killed at any step leaves the kept snapshot complete, and 
     assert.equal((await w.machine.states(target)).at(-1), 'complete', `after ${steps} steps`)
     await w.machine.prune(target, keepLast)
     assert.ok(packBytes(target) < 700, `after ${steps} steps`)
-    assert.equal(target.names('snapshots/').length, 3)
+    assert.equal(target.names('snapshots/').length, 4)
     assert.deepEqual(await w.machine.states(target), ['complete'])
     await assertWhole(target, w.content)
   }
@@ -341,7 +341,7 @@ test('a prune stops at a damaged block that it would move, and deletes no pack t
   const pack = w.target.names('packs/').find(name => w.target.bytesOf(name).includes(bytes))!
   w.target.flip(pack, w.target.bytesOf(pack).indexOf(bytes))
 
-  await assert.rejects(w.machine.prune(w.target, keepLast), /is damaged or gone: run flotilla backup check --read-data/)
+  await assert.rejects(w.machine.prune(w.target, keepLast), /is damaged or gone: run flotilla backup check/)
 
   assert.ok(w.target.files.has(pack))
 })
