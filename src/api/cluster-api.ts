@@ -12,6 +12,7 @@ import type { Author, Port } from '../types.ts'
 import { type AutoGcApi, autoGcCalls } from './auto-gc.ts'
 import { type BackupApi, backupCalls } from './backup.ts'
 import { type BalanceApi, balanceCalls } from './balance.ts'
+import { type ChecksApi, checksCalls } from './checks.ts'
 import { type ConfigApi, configCalls } from './config.ts'
 import type { CoreApi } from './core.ts'
 import { coreCalls } from './core-calls.ts'
@@ -32,6 +33,7 @@ import { type TrashApi, trashCalls } from './trash.ts'
 export type * from './auto-gc.ts'
 export type * from './backup.ts'
 export type * from './balance.ts'
+export type * from './checks.ts'
 export type * from './config.ts'
 export type * from './customers.ts'
 export type * from './feed.ts'
@@ -49,6 +51,7 @@ export interface ClusterApi
     StopPlanApi,
     ReplicationApi,
     PinSizesApi,
+    ChecksApi,
     CustomersApi,
     TrashApi,
     TakedownApi,
@@ -67,6 +70,7 @@ export const declarations: Readonly<Record<keyof ClusterApi, Declaration>> = {
   ...stopPlanCalls,
   ...replicationCalls,
   ...pinSizesCalls,
+  ...checksCalls,
   ...customersCalls,
   ...trashCalls,
   ...takedownCalls,

@@ -7,7 +7,10 @@ import { root } from './declarations.ts'
 import { commandsIn, exportsIn, lossesOf, openApiIn } from './surface.ts'
 
 /** Each has an upgrade step in the changelog. Empty this at a release. */
-const intended = ['flotilla state export > --consistency > default was "local", and is "linearizable"']
+const intended = [
+  'flotilla state export > --consistency > default was "local", and is "linearizable"',
+  'flotilla backup check > --read-data > default was false, and is true'
+]
 
 for (const [what, file, read] of [
   ['OpenAPI operation or schema', 'openapi.json', openApiIn],
