@@ -46,6 +46,7 @@ export const problemTitles = {
   'pin-checks-refused': 'The pins in a Kubo cannot be verified',
   'kubo-outdated': 'A Kubo is too old to be supported',
   'kubo-serves-no-blocks': 'A Kubo is configured not to serve blocks',
+  'kubo-needs-restart': 'A Kubo must be restarted with the settings that keep content safe',
   'ipfs-proxy-broken': 'Calls through an IPFS proxy fail',
   'gateway-broken': 'A gateway is down',
   'block-index-stuck': 'A peer cannot index the blocks of its pins',

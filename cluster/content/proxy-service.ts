@@ -40,6 +40,7 @@ export interface ProxyServiceParts
   readonly others: () => readonly OtherMember[]
   readonly guard: Pick<SwarmGuard, 'requireSubstitute' | 'refusal'>
   readonly holders: Pick<ReadHolders, 'of' | 'recordAnswer'>
+  readonly isOwnKuboHashing: () => boolean
   /** `undefined` if the proxy has another Kubo than this peer. Its pins and its space are unknown, so all reads pass to it. */
   readonly reads: Pick<ReadPermits, 'hasCopies' | 'admit'> | undefined
   readonly clock: Pick<Clock, 'sleep'>
@@ -82,7 +83,8 @@ export class ProxyService implements FailoverApi {
   }
 
   async hasCopies(paths: readonly string[]): Promise<boolean> {
-    return (await this.#parts.reads?.hasCopies(paths)) ?? false
+    const { reads, isOwnKuboHashing } = this.#parts
+    return reads !== undefined && isOwnKuboHashing() && (await reads.hasCopies(paths))
   }
 
   async holdersForRead(paths: readonly string[], options: HolderSearch): Promise<readonly PeerId[]> {

@@ -2,6 +2,7 @@
  * Chooses the members that answer a read at the IPFS proxy, so that this peer's Kubo stores no copy. While there is ample room, that Kubo
  * still caches what would be slow to relay: the pins of distant holders, and CIDs that only a lookup at all members would find.
  * Until it is nearly full, it also fetches what a holder would serve worse: with unhashed bytes, or in an answer that cannot be continued.
+ * While it does not hash its own copies, a holder that does is preferred.
  */
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { HolderSearch } from '../../src/api/proxy-failover.ts'
@@ -70,9 +71,9 @@ export class ReadHolders {
     const complete = first.filter(peer => others.every(ofPath => ofPath.includes(peer)))
     // Bitswap hashes each block, and nothing hashes the answer of a holder.
     const hashing = complete.filter(hashesOnRead)
-    const holders = hasRoom ? hashing : complete
+    const holders = hasRoom || complete.includes(self) ? hashing : complete
     const near = holders.filter(peer => !this.#isDistant(peer))
-    if (holders.length === 0 || complete.includes(self) || (mayCache && near.length === 0)) return []
+    if (holders.length === 0 || holders.includes(self) || (mayCache && near.length === 0)) return []
     // Only this Kubo knows its denylist, and it refuses a path in its own words.
     const areAllowed = await Promise.all(paths.map(path => denylist.allows(path, { signal })))
     if (areAllowed.includes(false)) return []

@@ -21,6 +21,7 @@ import type { BlockGate } from './block-gate.ts'
 import { BlockReplacer } from './block-replacer.ts'
 import { Blocks } from './blocks.ts'
 import { CollectionWatchdog } from './collection-watchdog.ts'
+import { KuboConfiguration } from './configuration.ts'
 import { CopyChecker } from './copy-checker.ts'
 import { type Damage, notProvided, unreadableCopy } from './copy-errors.ts'
 import { DagDifferences } from './dag-differences.ts'
@@ -131,6 +132,7 @@ const listTooLong = new Error('the list is too long')
 export class Kubo implements AsyncDisposable {
   readonly bitswap: Bitswap
   readonly blocks: Blocks
+  readonly configuration: KuboConfiguration
   readonly denylist: Denylist
   readonly batches: BlockBatches
   readonly localBlocks: LocalBlocks
@@ -162,6 +164,7 @@ export class Kubo implements AsyncDisposable {
     this.#transport = new Transport(settings)
     this.bitswap = new Bitswap(this.#transport, gate)
     this.blocks = new Blocks(this.#transport)
+    this.configuration = new KuboConfiguration(this.#transport)
     this.denylist = new Denylist({ transport: this.#transport, blocks: this.blocks })
     this.batches = new BlockBatches(this.#transport, gate, options => this.#mayCrash(options))
     this.localBlocks = new LocalBlocks(this.#transport)
@@ -519,9 +522,13 @@ export class Kubo implements AsyncDisposable {
     return { repoBytes: hasWrapped(RepoSize) ? 0 : RepoSize, maxBytes: StorageMax }
   }
 
-  /** The disk of the repository. `null` if Kubo does not say. */
-  async disk({ signal }: Abortable = {}): Promise<ReportedDisk | null> {
-    if (!this.#settings.checksDisk) return null
+  /** The disk that limits the content. `null` if that is unknown. */
+  async disk(options: Abortable = {}): Promise<ReportedDisk | null> {
+    return this.#settings.checksDisk ? await this.repositoryDisk(options) : null
+  }
+
+  /** The disk of the repository's folder. `null` if Kubo does not say. */
+  async repositoryDisk({ signal }: Abortable): Promise<ReportedDisk | null> {
     const { diskinfo, environment } = (await this.#transport.jsonIfAllowed('diag/sys', schemas.diagSys, { signal })) ?? {}
     if (!diskinfo) return null
     // On Linux, `total_space` is the free space for users other than root.

@@ -28,7 +28,7 @@ export interface TransportSettings {
 }
 
 interface Call extends Abortable {
-  /** The path after `/api/v0/`, with its query. */
+  /** The path after `/api/v0/`, with its query. One that begins with a slash is outside the RPC API. */
   readonly path: string
   /** Called for each JSON line of a response with status 200. If it throws, the call ends. @returns whether the line shows progress */
   readonly onLine?: (line: unknown) => boolean
@@ -258,7 +258,7 @@ export class Transport implements AsyncDisposable {
     this.#agent.dispatch(
       {
         origin: this.#origin,
-        path: `/api/v0/${path}`,
+        path: path.startsWith('/') ? path : `/api/v0/${path}`,
         method: 'POST',
         headers: this.#headers,
         ...(file && multipart(file, this.#headers))

@@ -1,14 +1,16 @@
-/** Polls Kubo for its version, and for settings that harm the cluster or need advice. The result goes into this peer's report. */
+/** Polls Kubo for its version, sets what keeps content safe, and looks for harmful settings. The result goes into this peer's report. */
 
-import { blockstoreType, lacksSync } from '../../src/kubo/datastore.ts'
+import { blockstoreType } from '../../src/kubo/datastore.ts'
 import { missingSettings, settingOf } from '../../src/kubo/recommended-settings.ts'
-import type { Worker } from '../../src/runtime/worker.ts'
+import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
 import type { Kubo, KuboSettings } from '../kubo/kubo.ts'
 import type { Report } from './report.ts'
+import { isHashingOnRead, type SafetySettings } from './safety-settings.ts'
 
 export interface KuboSetupParts {
-  readonly kubo: Pick<Kubo, 'version' | 'swarm' | 'config'>
+  readonly kubo: Pick<Kubo, 'version' | 'swarm' | 'config' | 'onDisconnect'>
+  readonly safety: Pick<SafetySettings, 'apply' | 'suspectRestart'>
   readonly onChange: () => void
 }
 
@@ -20,7 +22,6 @@ type Section = NonNullable<Report['kuboSetup']>
 
 /** Kubo's default for `Swarm.ConnMgr.HighWater`. */
 const defaultHighWater = 96
-const hashOnReadKey = 'Datastore.HashOnRead'
 const retryMs = 2_000
 /** Address filters that are named in a report. */
 const namedMax = 3
@@ -31,13 +32,14 @@ export class KuboSetup {
   readonly worker: Worker
   readonly #parts: KuboSetupParts
   readonly #settings: KuboSetupSettings
+  readonly #wakeup = new Wakeup()
   #section: Report['kuboSetup']
 
   constructor(parts: KuboSetupParts, settings: KuboSetupSettings) {
     const { intervalMs } = settings
     this.#settings = settings
     this.#parts = parts
-    this.worker = { name: 'kubo setup', intervalMs, work: signal => this.#poll(signal) }
+    this.worker = { name: 'kubo setup', intervalMs, wakeup: this.#wakeup, setUp: () => this.#watch(), work: signal => this.#poll(signal) }
   }
 
   /** `undefined` while Kubo is unreachable. */
@@ -45,11 +47,21 @@ export class KuboSetup {
     return this.#section
   }
 
+  #watch(): void {
+    this.#parts.kubo.onDisconnect(() => {
+      this.#parts.safety.suspectRestart()
+      this.#wakeup.wake()
+    })
+  }
+
   async #poll(signal: AbortSignal): Promise<number | undefined> {
     const before = JSON.stringify(this.#section)
     // An unreachable Kubo is a separate problem.
     this.#section = await this.#read(signal).catch(() => undefined)
     signal.throwIfAborted()
+    if (this.#section === undefined) this.#parts.safety.suspectRestart()
+    // A reverse proxy that breaks the connection for one of these calls must not make the polls follow each other without a pause.
+    void this.#wakeup.reset()
     if (JSON.stringify(this.#section) !== before) this.#parts.onChange()
     return this.#section ? undefined : retryMs
   }
@@ -59,9 +71,12 @@ export class KuboSetup {
     const version = await kubo.version({ signal })
     const filters = await kubo.swarm.addressFilters({ signal })
     const config = await kubo.config({ signal })
+    const safety = await this.#parts.safety.apply(config, { version, signal })
     const { api } = this.#settings
     return {
       version,
+      safety,
+      hashesOnRead: isHashingOnRead({ version, safety }),
       ...(plainMultiaddr.test(api) && { api }),
       ...(filters.length > 0 && { addressFilters: { count: filters.length, named: filters.slice(0, namedMax) } }),
       ...(config && findingsIn(config, this.#settings))
@@ -69,24 +84,16 @@ export class KuboSetup {
   }
 }
 
-/** Whether a report shows that its Kubo has `Datastore.HashOnRead`. A Kubo that hides its configuration has no findings at all. */
-export function isHashingOnRead(setup: Report['kuboSetup']): boolean {
-  // COMPAT(0.7.0): its peers do not say so, but report `highWater` only if they have read the configuration.
-  return setup?.hashesOnRead ?? (setup?.highWater !== undefined && !setup.missingSettings?.includes(hashOnReadKey))
-}
-
 /** The configuration itself stays out of the report, because that of a datastore can have secrets. */
 function findingsIn(config: object, settings: KuboSetupSettings): Partial<Section> {
   const disabledBitswap = ['Bitswap.Libp2pEnabled', 'Bitswap.ServerEnabled'].filter(key => settingOf(config, key) === false)
-  const missing = missingSettings(config).flatMap(({ key, kind }) => (kind === 'network' ? [] : key))
+  const missing = missingSettings(config).flatMap(({ key, kind }) => (kind === 'tuning' ? key : []))
   const blockstore = blockstoreType(config) ?? 'flatfs'
   const highWater = settingOf(config, 'Swarm.ConnMgr.HighWater') ?? defaultHighWater
   return {
-    hashesOnRead: settingOf(config, hashOnReadKey) === true,
     ...(disabledBitswap.length > 0 && { disabledBitswap }),
     ...(missing.length > 0 && { missingSettings: missing }),
     ...(blockstore !== 'flatfs' && { blockstore }),
-    ...(lacksSync(config) && { lacksSync: true }),
     ...(settingOf(config, 'Datastore.StorageMax') === '10GB' && { hasDefaultStorageMax: true }),
     ...(settingOf(config, 'Swarm.ConnMgr.Type') !== 'none' && typeof highWater === 'number' && { highWater }),
     ...(isRpcExposed(config, settings) && { isRpcExposed: true })

@@ -82,13 +82,25 @@ const shape = z.object({
       addressFilters: z.object({ count: z.number(), named: z.array(z.string()) }).optional(),
       /** Settings that keep it from sending blocks. */
       disabledBitswap: z.array(z.string()).optional(),
-      /** The keys of the recommended settings that it lacks. */
+      /** The keys of the recommended tuning that its configuration lacks. */
       missingSettings: z.array(z.string()).optional(),
       /** The type of the datastore that has its blocks, unless that is flatfs. */
       blockstore: z.string().optional(),
-      /** `Datastore.HashOnRead`. Absent if Kubo hides its configuration. */
+      /** The settings that keep content safe (`safety-settings.ts`). */
+      safety: z
+        .object({
+          /** The keys of those that the running Kubo is not known to have. */
+          lacking: z.array(z.string()).readonly(),
+          /** Those that its file lacks too, and why the peer cannot write them. */
+          unwritten: z.object({ keys: z.array(z.string()).readonly(), reason: z.string() }).optional(),
+          /** Kubo does not show its configuration. */
+          isHidden: z.boolean().optional(),
+          /** The peer would not notice a restart. */
+          isStartHidden: z.boolean().optional()
+        })
+        .optional(),
+      /** COMPAT(0.8.0): its peers choose the holder for a read by this. What they say in it comes from Kubo's file, so it is not read. */
       hashesOnRead: z.boolean().optional(),
-      lacksSync: z.boolean().optional(),
       hasDefaultStorageMax: z.boolean().optional(),
       /** It closes connections above this number (`Swarm.ConnMgr.HighWater`). */
       highWater: z.number().optional(),

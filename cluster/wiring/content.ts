@@ -1,7 +1,7 @@
 /** Builds what carries content between members: batches of blocks, and the calls that one IPFS proxy hands to another. */
 
 import { recycle } from '../../src/runtime/chunks.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import type { Cid } from '../../src/types.ts'
 import { BlockCache } from '../content/block-cache.ts'
 import { BlockTransfer } from '../content/block-transfer.ts'
 import { DamageReports } from '../content/damage-reports.ts'
@@ -9,7 +9,6 @@ import { FailedReads } from '../content/failed-reads.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
 import { type OtherMember, ProxyService, type ProxyServiceParts } from '../content/proxy-service.ts'
 import { ReadHolders } from '../content/read-holders.ts'
-import { isHashingOnRead } from '../reports/kubo-setup.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import { BlockRepairer } from '../tracker/scrub/block-repairer.ts'
 import type { AdmissionParts } from './admission.ts'
@@ -105,7 +104,7 @@ function buildProxyService(
       return { id, isKuboUp: roster.isKuboUp(id), canTakeCopy: unavailable === undefined, freeBytes: report?.freeBytes ?? 0 }
     })
   const locate: ProxyServiceParts['locate'] = (cid, options) => features.parts.hooks.locate(cid, options)
-  const hashesOnRead = (member: PeerId): boolean => isHashingOnRead(monitor.of(member)?.report.kuboSetup)
+  const { hashesOnRead } = ipfs
   const { denylist } = ipfs.kubo
   const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, denylist, hashesOnRead, clock }, settings)
   return new ProxyService({
@@ -115,6 +114,7 @@ function buildProxyService(
     guard,
     locate,
     holders,
+    isOwnKuboHashing: () => hashesOnRead(self),
     reads: settings.proxyKubo === null ? reads : undefined,
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
     isDiskHung: () => ipfs.proxyKubo === undefined && ipfs.tracker.isKuboDiskHung,

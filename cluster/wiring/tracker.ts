@@ -20,6 +20,7 @@ import { Informer } from '../reports/informer.ts'
 import { KuboDisk } from '../reports/kubo-disk.ts'
 import { KuboSetup } from '../reports/kubo-setup.ts'
 import { isKuboUpIn } from '../reports/report.ts'
+import { isHashingOnRead, SafetySettings } from '../reports/safety-settings.ts'
 import { UpstreamCheck } from '../reports/upstream-check.ts'
 import { DesiredPins } from '../tracker/desired.ts'
 import { isLostCopy, Records } from '../tracker/records.ts'
@@ -150,7 +151,10 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     { ownFolder: settings.dataFolder }
   )
   const informer: Informer = new Informer({ kubo, disk, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
-  const kuboSetup: KuboSetup = new KuboSetup({ kubo, onChange }, { ...settings.kubo, intervalMs })
+  const onWritten = (keys: readonly string[]) =>
+    emit('kubo configured', `${settings.name} has set ${keys.join(', ')} in its Kubo, which applies that from its next start`)
+  const safety = new SafetySettings({ kubo, store, clock, onWritten })
+  const kuboSetup: KuboSetup = new KuboSetup({ kubo, safety, onChange }, { ...settings.kubo, intervalMs })
   const pinned = () => tracker.counts().pinned
   const findability = new Findability({ kubo, pinned, clock, onChange }, { hasGateway: settings.gateway !== null })
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }, openGate))
@@ -188,6 +192,8 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     informer,
     disk,
     kuboSetup,
+    /** Whether the running Kubo of a member is known to hash each block that it reads. */
+    hashesOnRead: (member: PeerId) => isHashingOnRead(member === self ? kuboSetup.reportSection : monitor.of(member)?.report.kuboSetup),
     findability,
     proxyKubo,
     isRecorded,

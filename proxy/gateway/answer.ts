@@ -22,6 +22,8 @@ interface AnswerParts {
   send(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse>
   /** Called if a source stalls or fails in the body. */
   onFailedRead(source: Source): void
+  /** Whether a source is known to hash each block that it reads. */
+  isChecking(source: Source): boolean
   readonly signal: AbortSignal
 }
 
@@ -42,6 +44,8 @@ export class StreamedAnswer extends Readable {
   bytes = 0
   /** How often another response has continued the body. */
   resumes = 0
+  /** Whether all sources so far hash the blocks that they read. */
+  isChecked = true
 
   readonly #parts: AnswerParts
   readonly #resumption: Resumption | undefined
@@ -110,6 +114,7 @@ export class StreamedAnswer extends Readable {
     let hasArrived = false
     let isTruncated = false
     this.#response = response
+    this.isChecked &&= this.#parts.isChecking(source)
     const fail = (error: Error) => {
       silence[Symbol.dispose]()
       if (this.#response !== response) return

@@ -15,6 +15,8 @@ export interface BufferedResponse {
 interface Delivery {
   readonly source: SourceKind | 'cache'
   readonly resumes?: number
+  /** Whether its sources hash the blocks that they read. */
+  readonly isChecked: boolean
   /** Called when {@link BufferedAnswer.sendTo} no longer needs the body. */
   readonly onSent: () => void
 }
@@ -27,11 +29,12 @@ export class BufferedAnswer {
   readonly source: SourceKind | 'cache'
   readonly bytes: number
   readonly resumes: number
+  readonly isChecked: boolean
   readonly errored = null
   readonly #body: Buffer
   readonly #onSent: () => void
 
-  constructor(response: BufferedResponse, { source, resumes = 0, onSent }: Delivery) {
+  constructor(response: BufferedResponse, { source, resumes = 0, isChecked, onSent }: Delivery) {
     this.statusCode = response.statusCode
     this.statusMessage = response.statusMessage
     this.headers = response.headers
@@ -39,6 +42,7 @@ export class BufferedAnswer {
     this.source = source
     this.bytes = response.body.length
     this.resumes = resumes
+    this.isChecked = isChecked
     this.#body = response.body
     this.#onSent = onSent
   }

@@ -115,8 +115,8 @@ function keyOf({ isPinned, method, path, headers }: ContentRequest): string | un
 }
 
 /** @returns the length of the body, or `undefined` if the response may not be stored */
-function storableLengthOf({ statusCode, headers, source }: Answer, { method }: ContentRequest): number | undefined {
-  if ((statusCode !== 200 && statusCode !== 304) || source === 'fetched') return undefined
+function storableLengthOf({ statusCode, headers, source, isChecked }: Answer, { method }: ContentRequest): number | undefined {
+  if ((statusCode !== 200 && statusCode !== 304) || source === 'fetched' || !isChecked) return undefined
   // A CAR and a TAR, whose ETags are weak, and a listing are generated. After an error they can still have status 200 and a length.
   if (!headers.etag?.startsWith('"') || isListing(headers.etag)) return undefined
   // A proxy in front of Kubo may answer each client differently.

@@ -11,7 +11,7 @@ interface Entry {
   readers: number
 }
 
-/** Content under a CID never changes, but Kubo's answer can: its own denylist may grow, or a corrupt block may be repaired. */
+/** Content under a CID never changes, but Kubo's answer can: its own denylist may grow. */
 export const lifetimeMs = 60_000
 /** Charged for the objects of an entry, with the room that the garbage collector keeps around them. */
 const overheadBytes = 8 << 10
@@ -41,11 +41,12 @@ export class ResponseStore implements Disposable {
     if (entry === undefined || entry.expiresMs <= this.#clock.monotonicMs()) return undefined
     this.#entries.delete(entry.key)
     this.#entries.set(entry.key, entry)
-    return lend(entry, { source: 'cache', resumes: 0 })
+    return lend(entry, { source: 'cache', resumes: 0, isChecked: true })
   }
 
   /**
    * @param response its body must have an `ArrayBuffer` of its own, which then belongs to the store
+   * @param origin a response is not kept if a source that does not hash has continued it
    * @returns the answer for the request that has read it
    */
   add(key: string, response: BufferedResponse, origin: Origin): BufferedAnswer {
@@ -53,7 +54,7 @@ export class ResponseStore implements Disposable {
     const bytes = Math.ceil(bodyFactor * response.body.length) + 2 * textLength + overheadBytes
     const entry = { key, response, bytes, expiresMs: this.#clock.monotonicMs() + lifetimeMs, readers: 0 }
     const answer = lend(entry, origin)
-    if (bytes > this.#bytesMax) return answer
+    if (bytes > this.#bytesMax || !origin.isChecked) return answer
     const replaced = this.#entries.get(key)
     if (replaced !== undefined) this.#remove(replaced)
     for (const oldest of this.#entries.values()) {
@@ -86,9 +87,9 @@ export class ResponseStore implements Disposable {
   }
 }
 
-type Origin = Pick<BufferedAnswer, 'source' | 'resumes'>
+type Origin = Pick<BufferedAnswer, 'source' | 'resumes' | 'isChecked'>
 
-function lend(entry: Entry, { source, resumes }: Origin): BufferedAnswer {
+function lend(entry: Entry, { source, resumes, isChecked }: Origin): BufferedAnswer {
   entry.readers++
-  return new BufferedAnswer(entry.response, { source, resumes, onSent: () => entry.readers-- })
+  return new BufferedAnswer(entry.response, { source, resumes, isChecked, onSent: () => entry.readers-- })
 }

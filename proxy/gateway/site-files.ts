@@ -36,6 +36,8 @@ interface Fact<T> {
   readonly bytes: number
   /** Kubo also answers 404 for a block that it lacks and may not fetch, so such a fact expires. */
   readonly isCertain: boolean
+  /** It comes from Kubos that hash what they read. Otherwise it is not kept. */
+  readonly isChecked: boolean
 }
 
 export const uncertainFactMs = 10_000
@@ -68,7 +70,7 @@ export class SiteFiles {
     const value = noFileOf(answer)
     if (value === undefined) return answer
     answer.destroy()
-    this.#paths.set(key, { value, bytes: 0, isCertain: value === 'folder' })
+    this.#paths.set(key, { value, bytes: 0, isCertain: value === 'folder', isChecked: answer.isChecked })
     return value
   }
 
@@ -79,7 +81,12 @@ export class SiteFiles {
       const redirects = parseRedirects(one.value).rules
       const leading = redirects.slice(0, redirects.findLastIndex(({ isForced }) => isForced) + 1)
       const value = { redirects, leading, headers: parseHeaders(other.value).rules }
-      return { value, bytes: one.bytes + other.bytes, isCertain: one.isCertain && other.isCertain }
+      return {
+        value,
+        bytes: one.bytes + other.bytes,
+        isCertain: one.isCertain && other.isCertain,
+        isChecked: one.isChecked && other.isChecked
+      }
     })
   }
 
@@ -93,7 +100,7 @@ export class SiteFiles {
       // An empty file has no range to give.
       if (start === undefined || (answer.statusCode >= 400 && answer.statusCode !== 416))
         throw new Refusal(502, 'this file cannot be read at the moment')
-      return { value: isEncoded(start.subarray(0, sniffedBytes), encoding), bytes: 0, isCertain: true }
+      return { value: isEncoded(start.subarray(0, sniffedBytes), encoding), bytes: 0, isCertain: true, isChecked: answer.isChecked }
     })
   }
 
@@ -124,7 +131,7 @@ export class SiteFiles {
       if (statusCode === 410) throw gone()
       if (statusCode !== 200) throw new Refusal(statusCode === 404 ? 404 : 502, 'the content of this name cannot be read at the moment')
       const roots = rootsOf(raw.headers)
-      return { value: { roots, isFolder }, bytes: roots.join().length, isCertain: true }
+      return { value: { roots, isFolder }, bytes: roots.join().length, isCertain: true, isChecked: plain.isChecked && raw.isChecked }
     })
     if (roots.some(cid => this.#parts.content.isDenied(cid))) throw gone()
     const cid = roots.at(-1)
@@ -135,12 +142,12 @@ export class SiteFiles {
   async #read(question: Question, name: string): Promise<Fact<Uint8Array>> {
     const answer = await this.#parts.reader.ask(ownQuestion(question, [name]))
     const body = await startOf(answer).catch(() => undefined)
-    const { statusCode } = answer
+    const { statusCode, isChecked } = answer
     if (body === undefined || statusCode >= 500 || statusCode === 429)
       throw new Refusal(502, `the ${name} file of this site cannot be read at the moment`)
-    if (statusCode === 200) return { value: body, bytes: body.length, isCertain: true }
+    if (statusCode === 200) return { value: body, bytes: body.length, isCertain: true, isChecked }
     // Kubo's errors differ only in their text.
-    return { value: new Uint8Array(), bytes: 0, isCertain: body.includes('no link named') }
+    return { value: new Uint8Array(), bytes: 0, isCertain: body.includes('no link named'), isChecked }
   }
 }
 
@@ -166,7 +173,8 @@ class Facts<T> {
     return entry !== undefined && this.#clock.monotonicMs() < entry.expiresMs ? entry.value : undefined
   }
 
-  set(key: string, { value, bytes, isCertain }: Fact<T>): T {
+  set(key: string, { value, bytes, isCertain, isChecked }: Fact<T>): T {
+    if (!isChecked) return value
     const expiresMs = isCertain ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + uncertainFactMs
     this.#entries.set(key, { value, expiresMs }, entryBytes + key.length + bytes)
     return value

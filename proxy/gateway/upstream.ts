@@ -21,7 +21,7 @@ export interface ContentRequest extends KuboRequest {
   readonly isPinned?: boolean
 }
 
-type Content = Pick<ContentApi, 'self' | 'connect' | 'reportFailedRead' | 'admitRead'>
+type Content = Pick<ContentApi, 'self' | 'connect' | 'hashesOnRead' | 'reportFailedRead' | 'admitRead'>
 
 /** Marks a request that failed over to another peer's gateway. That peer then asks none of its fallbacks, so requests cannot loop. */
 const failoverHeader = 'x-flotilla-stands-in'
@@ -59,12 +59,22 @@ export class GatewayUpstream implements Disposable {
     if (hasArrived(response)) {
       const body: Buffer = response.read(response.readableLength) ?? Buffer.alloc(0)
       if (isTruncatedArchive(response, body, body.length)) this.#reportFailedRead(request, source)
-      const answer = bufferedAnswerOf(response, body, source)
+      const answer = bufferedAnswerOf(response, body, source, this.#isChecking(source))
       await endOfTurn()
       return answer
     }
     const onFailedRead = (failed: Source): void => this.#reportFailedRead(request, failed)
-    return new StreamedAnswer({ request, response, source, sources, send: (...call) => this.#send(...call), onFailedRead, signal })
+    const isChecking = (one: Source): boolean => this.#isChecking(one)
+    return new StreamedAnswer({
+      request,
+      response,
+      source,
+      sources,
+      send: (...call) => this.#send(...call),
+      onFailedRead,
+      isChecking,
+      signal
+    })
   }
 
   [Symbol.dispose](): void {
@@ -143,6 +153,10 @@ export class GatewayUpstream implements Disposable {
     }
   }
 
+  #isChecking({ peer }: Source): boolean {
+    return peer !== undefined && this.#content.hashesOnRead(peer)
+  }
+
   #reportFailedRead(request: KuboRequest, { peer }: Source): void {
     if (peer !== undefined) this.#content.reportFailedRead(peer, contentPathOf(request))
   }
@@ -157,7 +171,10 @@ function hasArrived({ complete, destroyed, readableLength, rawTrailers }: KuboRe
   return complete && !destroyed && readableLength <= unpacedBytesMax && rawTrailers.length === 0
 }
 
-function bufferedAnswerOf(response: KuboResponse, body: Buffer, { kind }: Source): BufferedAnswer {
+function bufferedAnswerOf(response: KuboResponse, body: Buffer, { kind }: Source, isChecked: boolean): BufferedAnswer {
   const { statusCode = 502, statusMessage, headers, rawHeaders } = response
-  return new BufferedAnswer({ statusCode, statusMessage, headers, rawHeaders, body }, { source: kind, onSent: () => recycle(body) })
+  return new BufferedAnswer(
+    { statusCode, statusMessage, headers, rawHeaders, body },
+    { source: kind, isChecked, onSent: () => recycle(body) }
+  )
 }

@@ -24,6 +24,9 @@ export interface ContentApi extends ReadAdmission {
   /** The members that are alive. */
   members(): readonly Holder[]
 
+  /** Whether the Kubo of a member is known to hash each block that it reads. Otherwise it may answer with corrupt bytes. */
+  hashesOnRead(member: PeerId): boolean
+
   /** Whether a deny rule names the multihash of `cid`. */
   isDenied(cid: Cid): boolean
 

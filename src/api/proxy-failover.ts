@@ -30,7 +30,7 @@ export interface FailoverApi extends ReadAdmission {
   /** The other members whose Kubos answer. Those that have `cid` come first. */
   membersForRead(cid: Cid | undefined, options: Abortable): Promise<readonly PeerId[]>
 
-  /** Whether each path begins with the root of a complete copy in the Kubo behind the proxy. Kubo is not asked. */
+  /** Whether each path begins with the root of a complete copy in the Kubo behind the proxy, which hashes it. Kubo is not asked. */
   hasCopies(paths: readonly string[]): Promise<boolean>
 
   /**

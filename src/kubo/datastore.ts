@@ -1,5 +1,7 @@
-/** Reads and changes `Datastore.Spec`, which says where Kubo keeps its blocks. It can have credentials, so it is never logged or sent. */
+/** Reads and changes `Datastore.Spec`, which says where Kubo keeps its blocks. It can have credentials, so it is never logged or reported. */
 import { settingOf } from './recommended-settings.ts'
+
+export const specKey = 'Datastore.Spec'
 
 /**
  * An operator opts out of syncing by setting this key to `false`. Kubo ignores it. `"sync": false` cannot serve as the choice, because it
@@ -21,10 +23,25 @@ export function applySync(config: object): void {
   if (store?.type === 'flatfs') store.sync = isSyncWanted(config)
 }
 
-/** Whether a power cut can empty blocks, and the operator has not accepted that. Kubo's databases sync their blocks with each pin. */
-export function lacksSync(config: object): boolean {
+/**
+ * The specification after {@link applySync}, unless that changes nothing. Kubo starts with it, because it compares only the layout with its
+ * file `datastore_spec`, and `sync` is no part of that.
+ */
+export function specChange(config: object): readonly { readonly key: string; readonly value: unknown }[] {
+  const changed = structuredClone(config)
+  applySync(changed)
+  return isUnsynced(changed) === isUnsynced(config) ? [] : [{ key: specKey, value: settingOf(changed, specKey) }]
+}
+
+/** Whether a power cut can empty blocks. Kubo's databases sync their blocks with each pin. */
+export function isUnsynced(config: object): boolean {
   const store = blockstoreOf(config)
-  return store?.type === 'flatfs' && store.sync !== true && isSyncWanted(config)
+  return store?.type === 'flatfs' && store.sync !== true
+}
+
+export function isSyncWanted(config: object): boolean {
+  // Without `--json`, `ipfs config` stores a string.
+  return String(settingOf(config, syncChoiceKey)) !== 'false'
 }
 
 /** Such as `flatfs` or `pebbleds`. */
@@ -41,13 +58,8 @@ interface Spec {
   sync?: boolean
 }
 
-function isSyncWanted(config: object): boolean {
-  // Without `--json`, `ipfs config` stores a string.
-  return String(settingOf(config, syncChoiceKey)) !== 'false'
-}
-
 function blockstoreOf(config: object): Spec | undefined {
-  return innermost(settingOf(config, 'Datastore.Spec') as Spec | undefined) // Kubo does not start with another shape
+  return innermost(settingOf(config, specKey) as Spec | undefined) // Kubo does not start with another shape
 }
 
 function innermost(spec: Spec | undefined): Spec | undefined {

@@ -1,6 +1,6 @@
 /**
- * The settings that a Kubo in a cluster should have. `flotilla up` and the tests apply this list, `flotilla health` compares each Kubo
- * with it, and the files for Docker Compose, systemd and Kubernetes are printed from it (`test/docs/kubo-settings.ts`).
+ * The settings that a Kubo in a cluster should have. `flotilla up` and the tests apply this list, each peer writes its safety settings,
+ * and the files for Docker Compose, systemd and Kubernetes are printed from it (`test/docs/kubo-settings.ts`).
  * The same holds for syncing, which has no key of its own (`datastore.ts`).
  */
 
@@ -10,21 +10,33 @@ export interface RecommendedSetting {
   readonly value: boolean | number
   /** Kubo has this value if the key is unset. */
   readonly isDefault?: true
+  /** The first version of Kubo that has the key. */
+  readonly since?: string
   /** What the value achieves, as the end of a sentence that begins with "so that". */
   readonly purpose: string
   /**
    * What another value means.
-   * - `safety`: content is less safe.
+   * - `safety`: content is less safe, so the peer overwrites it.
    * - `tuning`: the operator has chosen it, so only a Kubo without any value needs ours.
    * - `network`: it may suit a Kubo that others have set up, such as one behind a home router.
    */
   readonly kind: 'safety' | 'tuning' | 'network'
 }
 
+export const hashOnReadKey = 'Datastore.HashOnRead'
+export const keyCacheKey = 'Datastore.BlockKeyCacheSize'
+
 export const recommendedSettings: readonly RecommendedSetting[] = [
-  { key: 'Datastore.HashOnRead', value: true, kind: 'safety', purpose: 'Kubo serves no corrupt block' },
-  { key: 'Datastore.BlockKeyCacheSize', value: 0, kind: 'safety', purpose: 'no cache keeps a corrupt block from being replaced' },
-  { key: 'Datastore.WriteThrough', value: true, isDefault: true, kind: 'safety', purpose: 'a corrupt block can be overwritten' },
+  { key: hashOnReadKey, value: true, kind: 'safety', purpose: 'Kubo serves no corrupt block' },
+  { key: keyCacheKey, value: 0, since: '0.33.0', kind: 'safety', purpose: 'no cache keeps a corrupt block from being replaced' },
+  {
+    key: 'Datastore.WriteThrough',
+    value: true,
+    isDefault: true,
+    since: '0.33.0',
+    kind: 'safety',
+    purpose: 'a corrupt block can be overwritten'
+  },
   {
     key: 'Internal.Bitswap.MaxOutstandingBytesPerPeer',
     value: 8 * 2 ** 20,

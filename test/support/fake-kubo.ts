@@ -34,7 +34,7 @@ export type Fault =
 
 /**
  * The content here is invented, so commands that would show its bytes are not found, except `block/get` of a once pinned `testCid`. Nor are
- * those about Kubo's own setup.
+ * those about Kubo's own setup, except `config`, which shows safe settings.
  */
 const servedCommands =
   /^(id|version|resolve|diag\/sys|routing\/findprovs|pin\/.*|(repo|block|dag|files)\/stat|swarm\/(peer.*|connect|disconnect))$/
@@ -250,6 +250,10 @@ export class FakeKubo implements AsyncDisposable {
     const cid = query.get('arg') as Cid
     const bytes = command === 'block/get' ? bytesOfTestCid(cid) : undefined
     if (bytes !== undefined && (this.pins.has(cid) || this.pinned.includes(cid))) return this.#sendPinnedBlock(cid, bytes, reply)
+    if (command === 'config') {
+      reply.send({ Key: 'Datastore', Value: { HashOnRead: true, BlockKeyCacheSize: 0 } })
+      return reply.end()
+    }
     const run = commands[command]
     if (run === undefined || !servedCommands.test(command)) return reply.refuse('404 page not found', 404)
     const model = this.#model

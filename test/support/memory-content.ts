@@ -66,6 +66,10 @@ export class MemoryContent implements ContentApi {
     return this.config
   }
 
+  hashesOnRead(): boolean {
+    return true
+  }
+
   reportFailedRead(): void {}
 
   async admitRead(): Promise<undefined> {}

@@ -44,6 +44,7 @@ export async function openPublicGateway({ section, kubo = (_request, response) =
     self,
     locate: async () => ({ kind: 'found', extent: 'dag', holders: [{ peer: self }] }),
     members: () => [],
+    hashesOnRead: () => true,
     isDenied: () => false,
     wasTakenDown: async () => false,
     hasDenyRules: () => false,

@@ -45,6 +45,13 @@ export function commandsOf(parts: NodeParts): Commands {
         yield { Version: `${kuboVersion}-${name}`, Commit: '', Repo: '', System: `${process.arch}/${process.platform}`, Golang: 'none' }
       }
     },
+    // The peer asks whether blocks are hashed when they are read, and can be replaced. This node always does both.
+    config: {
+      async *run({ args }) {
+        if (args.join() !== 'Datastore') throw unsupported('the configuration')
+        yield { Key: 'Datastore', Value: { HashOnRead: true, BlockKeyCacheSize: 0 } }
+      }
+    },
     // The IPFS proxy looks here for commands that pin. It knows all that this node has.
     commands: {
       options: { flags: 'flag' },

@@ -32,7 +32,7 @@ const absenceMarginMs = 8_000
 export function buildBlockIndex(core: Core): BlockIndexFeature {
   const { self, clock, log, settings, network: rpc, pinset, monitor, tasks, agreed, health } = core
   const { roster, absences } = core.peers
-  const { kubo, records, tracker } = core.ipfs
+  const { kubo, records, tracker, hashesOnRead } = core.ipfs
   const members = () => roster.peers
   const reportOf = (peer: PeerId) => monitor.of(peer)?.report
   const { isKuboUp } = roster
@@ -54,7 +54,7 @@ export function buildBlockIndex(core: Core): BlockIndexFeature {
   )
   const search = new ClusterSearch({ rpc, index, pinset, members, clock })
   const queues = new LookupQueues({ rpc, tasks, clock })
-  const holders = new HolderOrder({ self, members, reportOf, isKuboUp, records, queues, clock })
+  const holders = new HolderOrder({ self, members, reportOf, isKuboUp, hashesOnRead, records, queues, clock })
   // Only a count that began after the member had left says something about its pins. One that was given to new holders, which cannot fetch
   // it, may count as arriving.
   const isDispensable = (peer: PeerId) => {

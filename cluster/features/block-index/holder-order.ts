@@ -17,6 +17,7 @@ export interface HolderOrderParts {
   readonly members: () => readonly KnownPeer[]
   readonly reportOf: (peer: PeerId) => CopyEvidence | undefined
   readonly isKuboUp: (peer: PeerId) => boolean
+  readonly hashesOnRead: (peer: PeerId) => boolean
   readonly records: Pick<Records, 'get'>
   readonly queues: Pick<LookupQueues, 'ask'>
   readonly clock: Clock
@@ -122,11 +123,12 @@ export class HolderOrder {
     return survey
   }
 
-  /** @returns the ranks that have members, the best first */
+  /** @returns the ranks that have members, the best first. A Kubo that may send corrupt bytes comes after its equals */
   #ranked(members: readonly KnownPeer[], rankOf: (peer: PeerId) => 0 | 1 | 2): readonly Rank[] {
-    const { self } = this.#parts
+    const { self, hashesOnRead } = this.#parts
     return [0, 1, 2]
       .map(rank => members.filter(({ id }) => rankOf(id) === rank).map(member => holderOf(member, rank === 0)))
+      .flatMap(equals => [equals.filter(({ peer }) => hashesOnRead(peer)), equals.filter(({ peer }) => !hashesOnRead(peer))])
       .filter(equals => equals.length > 0)
       .map(equals => ({ own: equals.filter(({ peer }) => peer === self), others: equals.filter(({ peer }) => peer !== self) }))
   }

@@ -42,6 +42,7 @@ export function buildGateway(core: Core, { blockIndex, names: { directory }, den
       self,
       locate: blockIndex.locate,
       members: () => blockIndex.holders.all(),
+      hashesOnRead: ipfs.hashesOnRead,
       isDenied: cid => denials.isDenied(cid),
       wasTakenDown: async cid => (await denials.takedownOf({ cid, mode: 'recursive' })) !== undefined,
       hasDenyRules: () => denials.hasRules,

@@ -1,5 +1,4 @@
 /** Advice on the versions and settings of the Kubos. The cluster works without it, so it comes as notes, which raise no alert. */
-import { syncChoiceKey } from '../../../src/kubo/datastore.ts'
 import { configCommand, recommendedSettings } from '../../../src/kubo/recommended-settings.ts'
 import { isAtLeast, oldestCompleteKubo, oldestKubo, recommendedKubo } from '../../../src/kubo/versions.ts'
 import { adviceNote } from '../../../src/status/advice.ts'
@@ -30,10 +29,6 @@ const advice: readonly Advice[] = [
   {
     applies: ({ version }) => isAtLeast(version, oldestKubo) === undefined,
     text: 'it does not tell its version, so each unpin reads the list of all pins. Allow /api/v0/version (API.Authorizations)'
-  },
-  {
-    applies: ({ lacksSync }) => lacksSync,
-    text: `it does not sync blocks, so a power cut can empty acknowledged files. Set "sync" to true in Datastore.Spec ("ipfs config edit") and restart Kubo, or accept the risk with "ipfs config --json ${syncChoiceKey} false"`
   },
   {
     applies: ({ blockstore }) => blockstore === 'pebbleds',

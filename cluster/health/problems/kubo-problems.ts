@@ -1,4 +1,6 @@
 /** Detects problems in the Kubos: their versions, their settings, their connections to each other, and copies that they cannot read. */
+import { specKey } from '../../../src/kubo/datastore.ts'
+import { configCommand, hashOnReadKey, recommendedSettings } from '../../../src/kubo/recommended-settings.ts'
 import { kuboShortcoming } from '../../../src/kubo/versions.ts'
 import { isLoopback } from '../../../src/text/address.ts'
 import { counted } from '../../../src/text/counted.ts'
@@ -23,6 +25,36 @@ export function unfitKubo({ isAlone }: { readonly isAlone: boolean }): PeerCheck
     }
     return problems
   }
+}
+
+/** The running Kubo is not known to have the settings that keep content safe. */
+export const unsafeKubo: PeerCheck = ({ id, name }, { kuboSetup }) => {
+  if (!kuboSetup?.safety?.lacking.length) return []
+  const { lacking, unwritten, isHidden, isStartHidden } = kuboSetup.safety
+  const problem = (what: string, ...advice: readonly string[]) =>
+    detected('kubo-needs-restart', ofPeer(id, 'act'), `${name}: its Kubo ${what}`, ...advice, 'Do that with one member at a time')
+  const allow = (path: string) => `Allow ${path} for the secret of this peer (API.Authorizations)`
+  if (isHidden)
+    return problem('may not keep content safe, because it does not show its settings', `${allow('/api/v0/config')}, and restart that Kubo`)
+  const risks = [
+    ...(lacking.includes(hashOnReadKey) ? ['serve corrupt bytes'] : []),
+    ...(lacking.includes(specKey) ? ['lose new content in a power cut'] : [])
+  ]
+  return problem(
+    `may ${risks.join(' or ') || 'fail to replace a corrupt block'}`,
+    ...(isStartHidden ? [`${allow('/api/v0/diag/cmds')}, or it cannot notice a restart`] : []),
+    ...(unwritten
+      ? [
+          `The peer cannot change the settings of that Kubo, because ${unwritten.reason}`,
+          `Stop that Kubo, ${unwritten.keys.map(stepFor).join(', ')}, and start it again`
+        ]
+      : ['Restart that Kubo: the settings that prevent this are in its configuration, and apply from its next start'])
+  )
+}
+
+function stepFor(key: string): string {
+  const setting = recommendedSettings.find(one => one.key === key)
+  return setting ? `run "${configCommand(setting)}"` : `set "sync" to true in ${specKey} with "ipfs config edit"`
 }
 
 export const failingKubo: PeerCheck = ({ id, name, kuboError }, report) => {

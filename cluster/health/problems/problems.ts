@@ -16,7 +16,16 @@ import { wrongClocks } from './clock-problems.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
 import { unfindableKubo } from './findability-problems.ts'
-import { blockedKubo, failingKubo, isReported, refusedScrub, unconnectedKubos, unfitKubo, unreadablePins } from './kubo-problems.ts'
+import {
+  blockedKubo,
+  failingKubo,
+  isReported,
+  refusedScrub,
+  unconnectedKubos,
+  unfitKubo,
+  unreadablePins,
+  unsafeKubo
+} from './kubo-problems.ts'
 import { isDisplaced, otherClusters } from './other-cluster-problems.ts'
 import { failedPins, lostEverywhere, unreachablePins } from './pin-problems.ts'
 import { fullKubo, nearlyFullKubo } from './space-problems.ts'
@@ -91,6 +100,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...checkEach(answering, lostPins),
     ...checkEach(answering, refusedScrub),
     ...checkEach(answering, unfitKubo({ isAlone: answering.length <= 1 })),
+    ...checkEach(answering, unsafeKubo),
     ...checkEach(answering, brokenIpfsProxy),
     ...undeliveredNotices(answering, reportOf),
     ...checkEach(answering, uncaughtError),

@@ -191,7 +191,7 @@ function askTogether() {
   const reads: ((status: number) => void)[] = []
   const ask = async (_request: unknown, signal: AbortSignal) => {
     const status = await unlessAborted(new Promise<number>(resolve => reads.push(resolve)), signal)
-    return new BufferedAnswer(responseOf(status), { source: 'own', onSent() {} })
+    return new BufferedAnswer(responseOf(status), { source: 'own', isChecked: true, onSent() {} })
   }
   const cache = new ResponseCache({ upstream: { ask }, clock }, 1 << 20)
   const clients = [0, 1, 2].map(() => new AbortController())
@@ -237,7 +237,7 @@ test('those who wait for a read that fails or hangs ask for themselves', async (
 test('the memory of a removed entry is freed at once, unless it is still being sent', async () => {
   for (const isStalled of [false, true]) {
     using store = new ResponseStore(new ManualClock(), 1 << 20)
-    const [response, origin] = [responseOf(200), { source: 'own', resumes: 0 } as const]
+    const [response, origin] = [responseOf(200), { source: 'own', resumes: 0, isChecked: true } as const]
     store.add('key', response, origin).sendTo(new Writable({ write: (_chunk, _encoding, done) => void (isStalled || done()) }))
     await nextTurn()
     store.add('key', responseOf(200), origin)

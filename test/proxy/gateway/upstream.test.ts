@@ -64,6 +64,7 @@ async function openWorld(...scripts: (Script | null)[]) {
   let connections = 0
   const upstream = await GatewayUpstream.open([`/ip4/127.0.0.1/tcp/${ports[0]}`], {
     self: '0' as PeerId,
+    hashesOnRead: () => true,
     reportFailedRead() {},
     admitRead: async () => undefined,
     async connect(peer) {

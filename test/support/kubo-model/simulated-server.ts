@@ -45,14 +45,15 @@ export class SimulatedServer {
     if (client.life.aborted) return
     const form = Array.isArray(body) ? Buffer.concat(body) : body
     const file = Buffer.isBuffer(form) ? form.subarray(form.indexOf('\r\n\r\n') + 4, form.lastIndexOf('\r\n--')) : Buffer.of()
-    this.#serve(client, { path: path.slice('/api/v0/'.length), file }, dispatcherReply(handler, client.life)).catch(this.#parts.onFailure)
+    this.#serve(client, { path: path.replace('/api/v0/', ''), file }, dispatcherReply(handler, client.life)).catch(this.#parts.onFailure)
   }
 
   async #serve(client: Client, { path, file }: { path: string; file: Buffer }, reply: Reply): Promise<void> {
     const { kubo, random, onCall } = this.#parts
     const [command = '', query] = path.split('?')
-    // The model has no goroutines, so it answers as a Kubo whose login does not allow this command.
-    if (command === 'diag/profile') return reply.refuse('Kubo RPC Access Denied', 403)
+    // The model has no goroutines or metrics, and its settings are fixed, so it answers as a Kubo that does not allow these calls.
+    if (['diag/profile', '/debug/metrics/prometheus', 'config', 'config/profile/apply'].includes(command))
+      return reply.refuse('Kubo RPC Access Denied', 403)
     const run = commands[command]
     if (run === undefined) throw new Error(`the model of Kubo lacks the command ${command}: add it, also to the contract test`)
     const { life } = kubo
