@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- everyday`, as root: what applications do all day at port 9095. They add a small file, read it, and remove it. Four
  * members keep two copies, and are called in turn, as by a balancer. Kubos are real, and have their default settings but for
- * `Datastore.HashOnRead`. Pins by CID go to port 9094 of one member, are for every member, and return once they are agreed.
+ * `Datastore.HashOnRead` and no key cache. Pins by CID go to port 9094 of one member, are for every member, and return once they are agreed.
  *
  * Each cluster runs the cases twice. While it is `new`, it has taken only 300 uploads: V8 is still compiling the peers' code, and the
  * Kubos are creating the folders of their blocks. It is `warm` after 3,000 further uploads, and more would change nothing.

@@ -23,7 +23,7 @@ interface MemberSettings {
   readonly isInMemory: boolean
   /** The Kubo has none of the recommended settings. */
   readonly hasDefaultKubo?: boolean
-  /** A default Kubo gets `Datastore.HashOnRead`, without which members do not relay reads to it. */
+  /** A default Kubo gets `Datastore.HashOnRead` and no key cache, without which members do not relay reads to it. */
   readonly hashesOnRead?: boolean
   /** Of `flotilla init`. */
   readonly profile?: 'wan'
@@ -58,7 +58,7 @@ export class Member implements AsyncDisposable {
     const synced = (_: string, value: { type?: string } | null) => (value?.type === 'flatfs' ? { ...value, sync: true } : value)
     const config = JSON.parse(await readFile(file, 'utf8'), hasDefaultKubo ? undefined : synced)
     if (hasDefaultKubo) setSetting(config, 'Routing.Type', 'none')
-    if (hashesOnRead) setSetting(config, 'Datastore.HashOnRead', true)
+    if (hashesOnRead) Object.assign(config.Datastore, { HashOnRead: true, BlockKeyCacheSize: 0 })
     setSetting(config, 'Addresses.API', '/ip4/0.0.0.0/tcp/5001')
     setSetting(config, 'Addresses.Swarm', [`/ip4/${this.host.address}/tcp/4001`])
     await writeFile(file, JSON.stringify(config))

@@ -94,7 +94,7 @@ class StandIn {
       '/fetched': fetched,
       id: { ID: id, Addresses: [`/ip4/127.0.0.1/tcp/1/p2p/${id}`], AgentVersion: 'kubo/0.43.1/' },
       version: { Version: '0.43.1' },
-      'config/show': { Datastore: {}, Routing: { Type: 'none' } },
+      'config/show': { Datastore: { HashOnRead: true, BlockKeyCacheSize: 0 }, Routing: { Type: 'none' } },
       'repo/stat': { RepoSize: 1e12, StorageMax: 85e12, NumObjects: 0 },
       'swarm/peers': { Peers: others.map(Peer => ({ Peer, Addr: '/ip4/127.0.0.1/tcp/1' })) },
       'swarm/peering/ls': { Peers: others.map(ID => ({ ID, Addrs: ['/ip4/127.0.0.1/tcp/1'] })) },

@@ -70,7 +70,9 @@ export async function planInstallation(machine: Machine, options: InstallOptions
     services: ownsKubo ? ['ipfs', 'flotilla'] : ['flotilla'],
     notes: [
       ...peer.notes,
-      ...(ownsKubo ? await diskNotes(machine, options.content) : ['Kubo stays as it is. "flotilla health" advises on its settings.']),
+      ...(ownsKubo
+        ? await diskNotes(machine, options.content)
+        : ['The peer makes Kubo sync and check its blocks. "flotilla health" says if Kubo needs a restart for that.']),
       ...units.flatMap(({ notes }) => notes)
     ],
     steps: [

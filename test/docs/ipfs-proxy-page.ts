@@ -112,7 +112,7 @@ export function ipfsProxyPage(): string {
           'This Kubo, which keeps the blocks until its next garbage collection. With less than 40 % of its usable space left, a member that has the CID.'
         ],
         [
-          'the same if no holder’s Kubo is known to have `Datastore.HashOnRead`; `get --compress` and `ls --stream`',
+          'the same if no holder’s Kubo is known to [check its blocks](../production.md#kubos-settings); `get --compress` and `ls --stream`',
           'This Kubo, because it hashes what it fetches, and its answer does not depend on one holder. Once it is [nearly full](peers.md#disk-space), a holder.'
         ],
         [

@@ -33,10 +33,10 @@ const pins: { readonly root: Cid; readonly numbers: readonly number[]; readonly 
 let world: KuboWorld
 const client = () => world.peer(0).client
 
-/** Each eviction of a key cache of the default size costs a second of CPU time. In the gate, `block-replacer.test.ts` has that size. */
+/** Each eviction of the key cache costs a second of CPU time. In the gate, `block-replacer.test.ts` has that cache. */
 function configure(config: KuboConfig): void {
   useDefaultSettings(config)
-  if (!isLongRun) setSetting(config, 'Datastore.BlockKeyCacheSize', 1_024)
+  if (!isLongRun) setSetting(config, 'Datastore.BlockKeyCacheSize', 0)
 }
 
 before(async () => {

@@ -168,8 +168,8 @@ describe('Kubos on machines of their own', { concurrency: true }, () => {
       await assertRecommended(kubos[0] as Shell)
       const client = await startPeers(machines, '10.7.0.1', stack)
       const notes = async () => (await client.overview()).notes?.join('\n') ?? ''
-      await until('advice', async () => (await notes()).includes('HashOnRead'), 30_000)
-      for (const key of ['Addresses.API', 'Datastore.Spec', 'HashOnRead', 'BlockKeyCacheSize', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
+      await until('advice', async () => (await notes()).includes('StorageMax'), 30_000)
+      for (const key of ['Addresses.API', 'MaxOutstandingBytesPerPeer', 'StorageMax'])
         assert.match(await notes(), new RegExp(`^Advice for the Kubo of machine-1: .*${key}`, 'm'))
 
       const names = async (sentence: RegExp) => (await client.overview()).problems.some(problem => sentence.test(problem))
@@ -178,6 +178,7 @@ describe('Kubos on machines of their own', { concurrency: true }, () => {
         () => names(/^machine-1: other nodes cannot fetch from its Kubo, because Bitswap.ServerEnabled is false/),
         30_000
       )
+      assert.deepEqual([await names(/^machine-0: its Kubo may/), await names(/^machine-1: its Kubo may serve corrupt/)], [false, true])
       // Before Kubo 0.41 the profile allows loopback, so the Kubos are connected through their peers.
       const filters = /Swarm.AddrFilters in the Kubo of machine-., machine-. blocks networks \(.*\), as the profile "server" does/
       await until('the filters', () => names(filters), 100_000)

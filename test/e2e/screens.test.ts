@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { setSetting } from '../../cli/up/local-kubo.ts'
-import { syncChoiceKey } from '../../src/kubo/datastore.ts'
 import { damageBlock } from '../support/block-files.ts'
 import { answeredOnTerminal, runner } from '../support/command.ts'
 import { type KuboConfig, useDefaultSettings } from '../support/kubo.ts'
@@ -16,7 +15,6 @@ import { until } from '../support/until.ts'
 function configure(config: KuboConfig) {
   useDefaultSettings(config)
   setSetting(config, 'Datastore.StorageMax', '10GB')
-  setSetting(config, syncChoiceKey, undefined)
 }
 
 test('each state begins with its headline, has one entry for its cause, and fits', async t => {
@@ -37,10 +35,16 @@ test('each state begins with its headline, has one entry for its cause, and fits
     assert.ok(lines.length <= 24 && lines.every(line => line.length <= 80 && line.split('"').length % 2 === 1), text)
     return text
   }
+  await screen('health', /peer-0.*peer-1.*peer-2.*Restart that Kubo/)
+  for (const kubo of world.kubos) {
+    await kubo.stop()
+    await kubo.run()
+    await kubo.call(`swarm/connect?arg=/ip4/127.0.0.1/tcp/${world.source.swarm}/p2p/${world.source.id}`)
+  }
   const [cid = assert.fail()] = await world.content(1)
   await client.pin(cid)
   await collect(client.follow(cid, { until: 'all' }))
-  await screen('status', /^All is well\..* 5 pieces of advice/)
+  await screen('status', /^All is well\..* 2 pieces of advice/)
   await screen('health', /^All is well\..*Advice for the Kubo of peer-0, peer-1, peer-2 > .* Notes - .*exit 0/)
   assert.equal((await runner(rest)('health')).out, '')
 

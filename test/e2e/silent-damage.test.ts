@@ -15,25 +15,34 @@ import { until } from '../support/until.ts'
 // Covers: cluster/tracker/scrub, cluster/content
 
 type Folder = Readonly<Record<'root' | 'file' | 'leaf', Cid>>
-let world: KuboWorld
+/** The Kubos of the second do not hash, so they fail where those of the first stall. In one cluster, a Kubo that hashes would get all reads. */
+let worlds: readonly [KuboWorld, KuboWorld]
 
-before(async () => {
-  // Without Bitswap, no Kubo heals itself. The second one does not hash, so it fails where the first one stalls.
-  world = await KuboWorld.open({
+async function open(isHashing: boolean): Promise<KuboWorld> {
+  // Without Bitswap, no Kubo heals itself.
+  const world = await KuboWorld.open({
     peers: 2,
     hasGateways: true,
-    configure(config, number) {
+    configure(config) {
       setSetting(config, 'Bitswap.ServerEnabled', false)
-      setSetting(config, 'Datastore.HashOnRead', number === 0)
+      setSetting(config, 'Datastore.HashOnRead', isHashing)
     }
   })
   await world.source.stop()
   await world.untilStartChecked()
-})
-after(() => world[Symbol.asyncDispose]())
+  return world
+}
 
-const proxy = (number: number, call: string) => new Request(`${world.peer(number).proxy}/api/v0/${call}`, { method: 'POST' })
-const gateway = (number: number, path: string) => new Request(`http://${world.peer(number).gateway}/ipfs/${path}`)
+before(async () => {
+  worlds = await Promise.all([open(true), open(false)])
+})
+after(() => Promise.all(worlds.map(world => world[Symbol.asyncDispose]())))
+
+/** The member that a test damages and calls: 0 hashes, and 1 does not. */
+const peer = (number: number) => worlds[number === 0 ? 0 : 1].peer(0)
+const kubo = (number: number) => worlds[number === 0 ? 0 : 1].kubo(0)
+const proxy = (number: number, call: string) => new Request(`${peer(number).proxy}/api/v0/${call}`, { method: 'POST' })
+const gateway = (number: number, path: string) => new Request(`http://${peer(number).gateway}/ipfs/${path}`)
 const reads: readonly (readonly [title: string, peer: number, bad: keyof Folder, request: (folder: Folder) => Request])[] = [
   ['cat that fails at a folder', 0, 'root', ({ root }) => proxy(0, `cat?arg=/ipfs/${root}/a+b`)],
   ['cat that stalls in a file', 0, 'leaf', ({ root }) => proxy(0, `cat?arg=${root}/a+b`)],
@@ -49,8 +58,8 @@ const reads: readonly (readonly [title: string, peer: number, bad: keyof Folder,
 // Evidence for: A corrupt or missing block in Kubo; Damage is repaired
 for (const [title, number, bad, request] of reads)
   test(`a bad block is replaced after ${title}`, async ({ signal }) => {
-    const folder = await upload()
-    await damageBlock(world.kubo(number), folder[bad], 'empty')
+    const folder = await upload(number)
+    await damageBlock(kubo(number), folder[bad], 'empty')
     // A read that stalls is aborted when the test ends.
     fetch(request(folder), { signal })
       .then(response => response.arrayBuffer())
@@ -60,40 +69,40 @@ for (const [title, number, bad, request] of reads)
 
 // Evidence for: A corrupt or missing block in Kubo
 test('a block that was emptied while Kubo restarted is replaced, also if the peer has missed the outage', async () => {
-  const { leaf } = await upload()
-  world.peer(1).process.signal('SIGSTOP')
-  await world.kubo(1).kill()
-  await damageBlock(world.kubo(1), leaf, 'empty')
-  await world.kubo(1).run()
-  world.peer(1).process.signal('SIGCONT')
+  const { leaf } = await upload(1)
+  peer(1).process.signal('SIGSTOP')
+  await kubo(1).kill()
+  await damageBlock(kubo(1), leaf, 'empty')
+  await kubo(1).run()
+  peer(1).process.signal('SIGCONT')
   await untilIntact(1, leaf)
 })
 
 test('a Kubo that stops counts as a disconnect, but aborted calls, errors and uploads do not', async () => {
-  const { root, leaf } = await upload()
+  const { root, leaf } = await upload(0)
   const absent = 'QmZ2vt5edwUdqanLHsTZMW9Bqkt4UM7njHby2LqkFRSjqS'
-  await using transport = new Transport({ api: world.kubo(0).address, authorization: null, requestTimeoutMs: 10_000 })
+  await using transport = new Transport({ api: kubo(0).address, authorization: null, requestTimeoutMs: 10_000 })
   let disconnects = 0
   transport.onDisconnect(() => disconnects++)
   await assert.rejects(transport.call({ path: `pin/add?arg=${absent}&progress=true`, signal: AbortSignal.timeout(700) }))
   await assert.rejects(transport.call({ path: `block/stat?arg=${absent}`, idleMs: 50 }))
   await assert.rejects(transport.call({ path: `block/stat?arg=${absent}&offline=true` }))
   await assert.rejects(transport.bytes(`dag/export?arg=${root}`, { bytesMax: 10 }))
-  await damageBlock(world.kubo(0), leaf, 'empty')
+  await damageBlock(kubo(0), leaf, 'empty')
   await assert.rejects(transport.bytes(`dag/export?arg=${root}`, { bytesMax: 1e7 }))
   await transport.bytes('block/put', { file: [randomBytes(1_000)], bytesMax: 1_000 })
   await transport.call({ path: 'id' })
   assert.equal(disconnects, 0)
-  await world.kubo(0).stop()
+  await kubo(0).stop()
   await until('the disconnect', () => disconnects > 0)
 })
 
-async function upload(): Promise<Folder> {
+async function upload(number: number): Promise<Folder> {
   const body = new FormData()
   body.append('file', new Blob([randomBytes(900_000)]), 'a b')
-  const added = await fetch(proxy(0, 'add?wrap-with-directory=true&flotilla-wait=all'), { body })
+  const added = await fetch(proxy(number, 'add?wrap-with-directory=true&flotilla-wait=all'), { body })
   const [file, root] = cidsIn(await added.text())
-  const [, , leaf] = cidsIn((await world.kubo(0).call(`refs?arg=${file}`)).text)
+  const [, , leaf] = cidsIn((await kubo(number).call(`refs?arg=${file}`)).text)
   assert.ok(root && file && leaf)
   return { root, file, leaf }
 }
@@ -103,6 +112,6 @@ function cidsIn(answer: string): readonly Cid[] {
 }
 
 async function untilIntact(number: number, cid: Cid): Promise<void> {
-  const isIntact = async () => flawOf({ cid, bytes: await readFile(blockFile(world.kubo(number), cid)) }) === undefined
+  const isIntact = async () => flawOf({ cid, bytes: await readFile(blockFile(kubo(number), cid)) }) === undefined
   await until('the block is intact', isIntact, 60_000)
 }

@@ -76,6 +76,13 @@ test('until this member is nearly full, only holders that hash on read answer, a
   assert.deepEqual(await compressed(), [b, a])
 })
 
+test('a holder that hashes on read answers in place of this Kubo, if only that keeps it from sending its own copy', async () => {
+  assert.deepEqual(await open({ self: a, hashesOnRead: member => member === b }).of(pin), [b])
+  const { of, reached } = open({ self: a, hashesOnRead: () => false })
+  reached.push('crowded', 'short', 'nearly full')
+  assert.deepEqual(await of(pin), [])
+})
+
 test('this Kubo answers what is denied, what it has itself, and whatever is unknown', async () => {
   const cases: readonly Partial<ReadHoldersParts>[] = [
     { isDenied: () => true },

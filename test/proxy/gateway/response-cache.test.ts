@@ -24,6 +24,8 @@ const pinned = { kind: 'found', extent: 'dag', holders: [{ peer: self }] } as co
 async function openGateway(section: object = {}) {
   const state = {
     reads: 0,
+    ruleReads: 0,
+    isHashing: true,
     status: 200,
     headers: {} as OutgoingHttpHeaders,
     body: undefined as string | undefined,
@@ -32,6 +34,7 @@ async function openGateway(section: object = {}) {
     version: { number: 1, root, path: [] }
   }
   const kubo: RequestListener = ({ url = '', headers }, response) => {
+    if (url.endsWith('/_redirects')) state.ruleReads++
     if (!url.includes('.txt')) return void response.writeHead(404).end('no link named so')
     state.reads++
     if (headers['if-none-match'] === etag) return void response.writeHead(304, { etag }).end()
@@ -43,6 +46,7 @@ async function openGateway(section: object = {}) {
     ownName: name,
     resolveName: async () => resolutionOf(name()),
     locate: async () => state.location,
+    hashesOnRead: () => state.isHashing,
     isDenied: cid => state.denied.has(cid),
     hasDenyRules: () => state.denied.size > 0
   }
@@ -83,6 +87,21 @@ test('names with the same content share an entry, and each gets its own headers'
 test('a size of 0 turns the cache off', async () => {
   await using gateway = await openGateway({ cache_bytes: 0 })
   assert.equal(await gateway.getsCached(file), false)
+})
+
+test('neither files nor the rules of a site are kept from a Kubo that does not hash what it reads', async () => {
+  await using gateway = await openGateway()
+  const { state } = gateway
+  state.isHashing = false
+  assert.deepEqual([await gateway.getsCached('/a.txt', { host: 'one.example' }), state.ruleReads], [false, 3])
+  state.isHashing = true
+  assert.deepEqual([await gateway.getsCached('/a.txt', { host: 'one.example' }), state.ruleReads], [true, 4])
+})
+
+test('a response that a Kubo without hashing has continued is not kept', () => {
+  using store = new ResponseStore(new ManualClock(), 1 << 20)
+  store.add('a', responseOf(200), { source: 'own', resumes: 1, isChecked: false })
+  assert.equal(store.get('a'), undefined)
 })
 
 test('a request that Kubo may answer differently does not get the cached response', async () => {

@@ -64,7 +64,7 @@ async function openWorld(...scripts: (Script | null)[]) {
   let connections = 0
   const upstream = await GatewayUpstream.open([`/ip4/127.0.0.1/tcp/${ports[0]}`], {
     self: '0' as PeerId,
-    hashesOnRead: () => true,
+    hashesOnRead: peer => peer !== '2',
     reportFailedRead() {},
     admitRead: async () => undefined,
     async connect(peer) {
@@ -97,6 +97,14 @@ test('a holder answers over one connection, and the own Kubo is not asked', asyn
   }
   assert.deepEqual([world.counts(), world.connections()], [[0, 3, 0], 1])
   assert.equal((await world.ask({ holders: ['0', '1'] })).destroy().source, 'own')
+})
+
+test('an answer is checked only if each Kubo that sent a part of it hashes what it reads', async () => {
+  using world = await openWorld(ranged(), ranged({ cutAt: 100 }), ranged())
+  const answer = await world.ask()
+  assert.equal(answer.isChecked, true)
+  assert.ok(file.equals(await buffer(answer)))
+  assert.equal(answer.isChecked, false)
 })
 
 test('the own Kubo fetches only if no holder can be reached', async () => {

@@ -27,15 +27,15 @@ async function notesOf(cluster: TestCluster): Promise<string> {
 }
 
 test('health advises on settings and an older version in one line each, and exits with 0', async () => {
-  const unhashed = { 'Datastore.HashOnRead': false }
-  const cluster = await clusterWith([unhashed, null, unhashed], '0.43.0')
+  const untuned = { 'Internal.Bitswap.MaxOutstandingBytesPerPeer': null }
+  const cluster = await clusterWith([untuned, null, untuned], '0.43.0')
   await until('all versions', async () => (await notesOf(cluster)).includes('peer-0, peer-1, peer-2'))
   await using server = await openTestServer(cluster)
   const { code, out, err } = await start(['health', '--host', server.url])
   assert.deepEqual([code, out], [0, ''])
   assert.deepEqual(err.trim().split('\n'), [
     'Advice for the Kubo of peer-0, peer-1, peer-2: upgrade Kubo to 0.43.1 or later, because older versions can crash on unusual content.',
-    'Advice for the Kubo of peer-0, peer-2: run "ipfs config --json Datastore.HashOnRead true" and restart Kubo, so that Kubo serves no corrupt block.'
+    'Advice for the Kubo of peer-0, peer-2: run "ipfs config --json Internal.Bitswap.MaxOutstandingBytesPerPeer 8388608" and restart Kubo, so that large files reach distant Kubos sooner.'
   ])
 })
 
@@ -53,16 +53,16 @@ test('an exposed RPC port and low limits get advice, but what the operator may h
   assert.match(await notesOf(cluster), /^.* of peer-1: .*Addresses.API.*\n.* of peer-1: .*StorageMax.*\n.* of peer-1: .*HighWater.*$/)
 })
 
-test('health advises on blocks that are not synced or are in Pebble, but not after an opt-out', async () => {
-  const flatfs = { mountpoint: '/blocks', type: 'measure', child: { type: 'flatfs', sync: false } }
-  const unsynced = { type: 'mount', mounts: [{ mountpoint: '/', type: 'pebbleds' }, flatfs] }
-  const specs = [{ ...unsynced, flotillaSync: false }, unsynced, { type: 'pebbleds' }]
+test('health advises on blocks that are in Pebble', async () => {
+  const flatfs = { mountpoint: '/blocks', type: 'measure', child: { type: 'flatfs', sync: true } }
+  const mixed = { type: 'mount', mounts: [{ mountpoint: '/', type: 'pebbleds' }, flatfs] }
+  const specs = [mixed, mixed, { type: 'pebbleds' }]
   const cluster = await clusterWith(
     specs.map(spec => ({ 'Datastore.Spec': spec })),
     '0.43.0'
   )
   await until('all reports', async () => (await notesOf(cluster)).includes('peer-0, peer-1, peer-2'))
-  assert.match(await notesOf(cluster), /^.*upgrade.*\n.* of peer-1: it does not sync.*\n.* of peer-2: its blocks are in Pebble.*$/)
+  assert.match(await notesOf(cluster), /^.*upgrade.*\n.* of peer-2: its blocks are in Pebble.*$/)
 })
 
 test('a supported Kubo that unpins slowly gets advice, and is no problem', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { unconnectedKubos, unfitKubo } from '../../../../cluster/health/problems/kubo-problems.ts'
+import { unconnectedKubos, unfitKubo, unsafeKubo } from '../../../../cluster/health/problems/kubo-problems.ts'
 import type { Report } from '../../../../cluster/reports/report.ts'
 import type { PeerHealth, PeerId } from '../../../../src/types.ts'
 
@@ -31,4 +31,15 @@ test('Kubos without a connection are told apart by cause: filters, no address, o
   const [hidden] = helpFor({ kuboSetup: { version }, ipfsAddresses: ['/ip4/127.0.0.1/tcp/4001'] })
   assert.match(hidden ?? '', /^The Kubo of peer-b announces no address .*Addresses.NoAnnounce/)
   assert.match(helpFor({ kuboSetup: { version } }).join(), /^One must reach the swarm port/)
+})
+
+test('unsafe settings name their risk, and the steps that the peer cannot take', () => {
+  const said = (safety: NonNullable<Report['kuboSetup']>['safety']) =>
+    [unsafeKubo(peers[0] as PeerHealth, reports({ a: { kuboSetup: { version: null, safety } } })(a))].flat()[0]?.sentences ?? ''
+  const lacking = ['Datastore.Spec']
+  assert.deepEqual([said(undefined), said({ lacking: [] })], ['', ''])
+  assert.match(said({ lacking }), /may lose new content in a power cut\. Restart that Kubo.*one member at a time/)
+  assert.match(said({ lacking, unwritten: { keys: lacking, reason: 'it is so' } }), /because it is so\. Stop that Kubo, set "sync" to true/)
+  assert.match(said({ lacking, isHidden: true }), /Allow \/api\/v0\/config /)
+  assert.match(said({ lacking, isStartHidden: true }), /Allow \/api\/v0\/diag\/cmds /)
 })
