@@ -139,6 +139,7 @@ export class IndexMember {
   isDiskFull = false
   /** It serves none of the calls. */
   isOutdated = false
+  hashesOnRead = true
   /** Log entries that it has not applied. */
   lagEntries = 0
   report: ReturnType<HolderOrderParts['reportOf']>
@@ -182,7 +183,8 @@ export class IndexMember {
     const index = new LocalBlockIndex({ ...own, records, blocks, isWanted: () => world.isWanted, clock, log }, { folder, queueMax })
     const queues = new LookupQueues({ rpc, tasks, clock })
     const known = { reportOf: (peer: PeerId) => memberOf(peer)?.report, isKuboUp: (peer: PeerId) => memberOf(peer)?.isKuboUp ?? false }
-    const holders = new HolderOrder({ ...known, hashesOnRead: () => true, self, members, records, queues, clock })
+    const hashesOnRead = (peer: PeerId) => memberOf(peer)?.hashesOnRead ?? false
+    const holders = new HolderOrder({ ...known, hashesOnRead, self, members, records, queues, clock })
     serveLookups({ rpc, index, pinset, records, blocks, isKuboUp: () => this.isKuboUp, applied: () => pinset.index - this.lagEntries })
     this.index = index
     this.search = new ClusterSearch({ rpc, index, pinset, members, clock }, { pageRoots: 7 })

@@ -65,6 +65,9 @@ test('complete copies come first, this peer first among them, and a former holde
   for (const cid of [root, leaf]) assert.equal(await world.at(0).find(cid), 'dag at 3, 0, 2, 1')
   await world.at(0).record(root)
   assert.match(await world.at(0).find(root), /^dag at 0, 3/)
+  // A Kubo that may send corrupt bytes comes after the other complete copies.
+  world.at(0).hashesOnRead = false
+  assert.match(await world.at(0).find(root), /^dag at 3, 0/)
   await world.pin(node, [], [3])
   world.agree(node, [2])
   assert.equal(await world.at(0).find(node), 'dag at 3, 2')
