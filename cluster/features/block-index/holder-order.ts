@@ -66,7 +66,7 @@ export class HolderOrder {
   }
 
   async #ranksOf(pin: Pin, confirmed: ReadonlySet<PeerId>): Promise<readonly Rank[]> {
-    const { self, members, records, isKuboUp } = this.#parts
+    const { self, members, records, isKuboUp, hashesOnRead } = this.#parts
     const record = await records.get(pin.cid)
     const isOwnComplete = record !== undefined && hasMode(record, pin.mode) && !record.isDamaged
     const isProven = (id: PeerId) => (id === self ? isOwnComplete : confirmed.has(id) || this.#isReported(id, pin))
@@ -78,7 +78,8 @@ export class HolderOrder {
     let survey: Survey | undefined
     if (!hasCopy) survey = this.#survey(pin, [holders, unproven.filter(id => !holders.includes(id))])
     // Busy holders may have it too, and should get their share of later requests. A block is too small to be worth that.
-    else if (holders.length > 0 && confirmed.size === 0 && !(isOwnComplete && isKuboUp(self))) survey = this.#survey(pin, [holders])
+    else if (holders.length > 0 && confirmed.size === 0 && !(isOwnComplete && isKuboUp(self) && hashesOnRead(self)))
+      survey = this.#survey(pin, [holders])
     if (!hasCopy) await survey?.settled
     const isComplete = (id: PeerId) => isProven(id) || (survey?.complete.has(id) ?? false)
     const listed = alive.filter(({ id }) => isComplete(id) || holds(id, pin))
