@@ -17,6 +17,7 @@ export interface HolderOrderParts {
   readonly members: () => readonly KnownPeer[]
   readonly reportOf: (peer: PeerId) => CopyEvidence | undefined
   readonly isKuboUp: (peer: PeerId) => boolean
+  readonly hashesOnRead: (peer: PeerId) => boolean
   readonly records: Pick<Records, 'get'>
   readonly queues: Pick<LookupQueues, 'ask'>
   readonly clock: Clock
@@ -65,7 +66,7 @@ export class HolderOrder {
   }
 
   async #ranksOf(pin: Pin, confirmed: ReadonlySet<PeerId>): Promise<readonly Rank[]> {
-    const { self, members, records, isKuboUp } = this.#parts
+    const { self, members, records, isKuboUp, hashesOnRead } = this.#parts
     const record = await records.get(pin.cid)
     const isOwnComplete = record !== undefined && hasMode(record, pin.mode) && !record.isDamaged
     const isProven = (id: PeerId) => (id === self ? isOwnComplete : confirmed.has(id) || this.#isReported(id, pin))
@@ -77,7 +78,8 @@ export class HolderOrder {
     let survey: Survey | undefined
     if (!hasCopy) survey = this.#survey(pin, [holders, unproven.filter(id => !holders.includes(id))])
     // Busy holders may have it too, and should get their share of later requests. A block is too small to be worth that.
-    else if (holders.length > 0 && confirmed.size === 0 && !(isOwnComplete && isKuboUp(self))) survey = this.#survey(pin, [holders])
+    else if (holders.length > 0 && confirmed.size === 0 && !(isOwnComplete && isKuboUp(self) && hashesOnRead(self)))
+      survey = this.#survey(pin, [holders])
     if (!hasCopy) await survey?.settled
     const isComplete = (id: PeerId) => isProven(id) || (survey?.complete.has(id) ?? false)
     const listed = alive.filter(({ id }) => isComplete(id) || holds(id, pin))
@@ -122,11 +124,12 @@ export class HolderOrder {
     return survey
   }
 
-  /** @returns the ranks that have members, the best first */
+  /** @returns the ranks that have members, the best first. A Kubo that may send corrupt bytes comes after its equals */
   #ranked(members: readonly KnownPeer[], rankOf: (peer: PeerId) => 0 | 1 | 2): readonly Rank[] {
-    const { self } = this.#parts
+    const { self, hashesOnRead } = this.#parts
     return [0, 1, 2]
       .map(rank => members.filter(({ id }) => rankOf(id) === rank).map(member => holderOf(member, rank === 0)))
+      .flatMap(equals => [equals.filter(({ peer }) => hashesOnRead(peer)), equals.filter(({ peer }) => !hashesOnRead(peer))])
       .filter(equals => equals.length > 0)
       .map(equals => ({ own: equals.filter(({ peer }) => peer === self), others: equals.filter(({ peer }) => peer !== self) }))
   }

@@ -24,6 +24,8 @@ const pinned = { kind: 'found', extent: 'dag', holders: [{ peer: self }] } as co
 async function openGateway(section: object = {}) {
   const state = {
     reads: 0,
+    ruleReads: 0,
+    isHashing: true,
     status: 200,
     headers: {} as OutgoingHttpHeaders,
     body: undefined as string | undefined,
@@ -32,6 +34,7 @@ async function openGateway(section: object = {}) {
     version: { number: 1, root, path: [] }
   }
   const kubo: RequestListener = ({ url = '', headers }, response) => {
+    if (url.endsWith('/_redirects')) state.ruleReads++
     if (!url.includes('.txt')) return void response.writeHead(404).end('no link named so')
     state.reads++
     if (headers['if-none-match'] === etag) return void response.writeHead(304, { etag }).end()
@@ -43,6 +46,7 @@ async function openGateway(section: object = {}) {
     ownName: name,
     resolveName: async () => resolutionOf(name()),
     locate: async () => state.location,
+    hashesOnRead: () => state.isHashing,
     isDenied: cid => state.denied.has(cid),
     hasDenyRules: () => state.denied.size > 0
   }
@@ -83,6 +87,21 @@ test('names with the same content share an entry, and each gets its own headers'
 test('a size of 0 turns the cache off', async () => {
   await using gateway = await openGateway({ cache_bytes: 0 })
   assert.equal(await gateway.getsCached(file), false)
+})
+
+test('neither files nor the rules of a site are kept from a Kubo that does not hash what it reads', async () => {
+  await using gateway = await openGateway()
+  const { state } = gateway
+  state.isHashing = false
+  assert.deepEqual([await gateway.getsCached('/a.txt', { host: 'one.example' }), state.ruleReads], [false, 3])
+  state.isHashing = true
+  assert.deepEqual([await gateway.getsCached('/a.txt', { host: 'one.example' }), state.ruleReads], [true, 4])
+})
+
+test('a response that a Kubo without hashing has continued is not kept', () => {
+  using store = new ResponseStore(new ManualClock(), 1 << 20)
+  store.add('a', responseOf(200), { source: 'own', resumes: 1, isChecked: false })
+  assert.equal(store.get('a'), undefined)
 })
 
 test('a request that Kubo may answer differently does not get the cached response', async () => {
@@ -191,7 +210,7 @@ function askTogether() {
   const reads: ((status: number) => void)[] = []
   const ask = async (_request: unknown, signal: AbortSignal) => {
     const status = await unlessAborted(new Promise<number>(resolve => reads.push(resolve)), signal)
-    return new BufferedAnswer(responseOf(status), { source: 'own', onSent() {} })
+    return new BufferedAnswer(responseOf(status), { source: 'own', isChecked: true, onSent() {} })
   }
   const cache = new ResponseCache({ upstream: { ask }, clock }, 1 << 20)
   const clients = [0, 1, 2].map(() => new AbortController())
@@ -237,7 +256,7 @@ test('those who wait for a read that fails or hangs ask for themselves', async (
 test('the memory of a removed entry is freed at once, unless it is still being sent', async () => {
   for (const isStalled of [false, true]) {
     using store = new ResponseStore(new ManualClock(), 1 << 20)
-    const [response, origin] = [responseOf(200), { source: 'own', resumes: 0 } as const]
+    const [response, origin] = [responseOf(200), { source: 'own', resumes: 0, isChecked: true } as const]
     store.add('key', response, origin).sendTo(new Writable({ write: (_chunk, _encoding, done) => void (isStalled || done()) }))
     await nextTurn()
     store.add('key', responseOf(200), origin)
