@@ -37,8 +37,8 @@ export function ipfsProxyPage(): string {
     table(['command', 'what to know'], [...Object.entries(passed).map(([command, knows]) => [`\`${command}\``, knows])]),
     [
       'The proxy reads the list of commands from Kubo at its start and every ten minutes.',
-      'If a newer Kubo has an unknown command that pins, the proxy passes it on and logs a warning.',
-      'The metric `flotilla_unreplicated_pinning_calls_total` counts such calls; with `flotilla.strict_pinning` they are refused with status 501.'
+      'If a newer Kubo has an unknown command that pins, the proxy refuses it with status 501, because its pin would be on one Kubo only.',
+      'The metric `flotilla_unreplicated_pinning_calls_total` counts such calls.'
     ].join('\n'),
     '## When a pin returns',
     table(
@@ -97,7 +97,7 @@ export function ipfsProxyPage(): string {
     '## Reads',
     [
       'Kubo stores every block that it fetches. So that reading needs no space, the Kubo of a holder answers the read of a pin that this peer does not have,',
-      'over the port for peers. `flotilla.read_from_holders` turns this on, and `flotilla init` writes it. Without it, holders answer only while this peer has',
+      'over the port for peers. With `flotilla.read_from_holders` set to `false`, holders answer only while this peer has',
       'less than a quarter of its usable space left.'
     ].join('\n'),
     table(
