@@ -71,6 +71,7 @@ export class GracePeriods {
   readonly #wanted = new Listeners()
   #mfsChangedAt = Number.NEGATIVE_INFINITY
   #provisionalAtStart: number | undefined
+  #unpins = 0
 
   constructor(parts: GracePeriodsParts) {
     this.#parts = parts
@@ -90,6 +91,11 @@ export class GracePeriods {
   /** The part of {@link unknownAt} that no customer can renew. */
   get provisionalAtStart(): number | undefined {
     return this.#provisionalAtStart
+  }
+
+  /** The calls of {@link onUnpinning} so far. The other unpins of Kubo are mostly of copies that have moved. */
+  get unpins(): number {
+    return this.#unpins
   }
 
   /** Those whose blocks may lack a pin and a link in MFS, the newest of each cause first. */
@@ -135,6 +141,7 @@ export class GracePeriods {
 
   /** Call it before Kubo unpins a CID that has no pin in the cluster. */
   onUnpinning(root: Cid): void {
+    this.#unpins++
     const owner = this.#removals.get(root)
     if (owner === undefined) this.#add({ root, cause: 'provisional' })
     else this.#addRemoved(root, owner)

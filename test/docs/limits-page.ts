@@ -45,7 +45,7 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ],
   [
     'removals in the trash',
-    `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}; those whose content is held stay longer, and do not count`
+    `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}, or ten times as many from the last day; those whose content is held stay longer, and do not count`
   ],
   ['deny rules', `${denyRulesMax.toLocaleString('en')}, each with a reason of ${denyReasonMax} characters`],
   [

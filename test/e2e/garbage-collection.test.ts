@@ -57,18 +57,33 @@ test('a busy member finishes its uploads and then collects, while another member
   assert.deepEqual([await has(world, earlier), await has(world, garbage)], [true, false])
 })
 
-test('a member with flotilla.auto_gc frees the space of a removed pin by itself, and keeps its other pins', async () => {
+// Evidence for: Automatic garbage collection
+test('a member with flotilla.auto_gc keeps removed pins through a restart, until they are purged or the oldest must make room', async () => {
   await using world = await KuboWorld.open({
     peers: 1,
     variables: { CLUSTER_FLOTILLA_AUTOGC: 'true' },
     configure: config => {
-      config.Datastore = { ...config.Datastore, StorageMax: '10MiB' }
+      config.Datastore = { ...config.Datastore, StorageMax: '20MiB' }
     }
   })
-  const removed = await upload(world, '', 4 * mib)
-  await world.peer(0).client.unpin(removed)
-  const kept = await upload(world, '', 4 * mib)
-  await until('the garbage is gone', async () => !(await has(world, removed)), 60_000)
+  const isWhole = async (cid: Cid) => (await world.kubo(0).call(`dag/stat?arg=${cid}&offline=true&progress=false`)).status === 200
+  const [oldest, newest] = [await upload(world, '', 4 * mib), await upload(world, '', 4 * mib)]
+  for (const cid of [oldest, newest]) await world.peer(0).client.unpin(cid)
+  await until('Kubo has unpinned them', async () => (await world.holders(newest)).length + (await world.holders(oldest)).length === 0)
+  await world.kill(0)
+  await world.start(0)
+
+  const kept = await upload(world, '', 8 * mib)
+  await world.peer(0).process.logs('garbage collected')
+  assert.deepEqual([await isWhole(oldest), await isWhole(newest)], [true, true])
+
+  await upload(world, '', 2.5 * mib)
+  await world.peer(0).process.logs('the content of the oldest removed pins was deleted early, to make room')
+  assert.deepEqual([await has(world, oldest), await isWhole(newest)], [false, true])
+
+  await upload(world, '', 1.5 * mib)
+  await collect(world.peer(0).client.emptyTrash({ cids: [newest] }))
+  await until('the purged pin is gone', async () => !(await has(world, newest)), 60_000)
   assert.equal((await world.kubo(0).call(`dag/stat?arg=${kept}&offline=true&progress=false`)).status, 200)
 })
 

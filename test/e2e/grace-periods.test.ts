@@ -50,10 +50,11 @@ async function imported(query: string): Promise<Cid> {
   return block.cid
 }
 
-/** Makes the first member short of space with a pin that is removed at once, and waits until it has freed that. */
+/** Makes the first member short of space with a pin that is purged at once, and waits until it has freed that. */
 async function collectByItself(): Promise<void> {
   const garbage = await call('add?replication=-1', randomBytes(23 * mib))
   await call(`pin/rm?arg=${garbage}`)
+  await Array.fromAsync(world.peer(0).client.emptyTrash({ cids: [garbage] }))
   await until('the garbage is gone', async () => !(await has(garbage)), 120_000)
   const ready = `http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}/health/ready`
   await until('the collection is over', async () => (await fetch(ready)).ok)
@@ -72,7 +73,7 @@ test('each command of Kubo is known to store nothing, or to name what it stores'
 })
 
 // Evidence for: Automatic garbage collection
-test('an automatic collection frees a removed pin, and keeps what was just stored in any way', async () => {
+test('an automatic collection frees a purged pin, and keeps what was just stored in any way', async () => {
   const folder = await call('add?pin=false&wrap-with-directory=true', randomBytes(600_000))
   const leaf = await call('add?pin=false&cid-version=1&encoding=text', randomBytes(100))
   await call('files/write?arg=/draft&create=true', randomBytes(300_000))

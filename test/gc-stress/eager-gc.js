@@ -1,6 +1,7 @@
 /**
  * Loaded into the daemons under test, so that a member which is short of space is due again a few seconds after each collection. It wraps
- * `isCollectionDue` while that is loaded, from the sources or from the bundle, so the product has no setting for it.
+ * `isCollectionDue` while that is loaded, from the sources or from the bundle, so the product has no setting for it. It also shortens
+ * the day for which removed pins are kept to five seconds, so that collections take their blocks.
  */
 import { registerHooks } from 'node:module'
 
@@ -12,8 +13,8 @@ isCollectionDue = (isDue => situation => isDue({ ...situation, last: situation.l
 registerHooks({
   load(url, context, nextLoad) {
     const loaded = nextLoad(url, context)
-    if (!url.startsWith(`${checkout}dist/`) && !url.endsWith('/gc-decision.ts')) return loaded
-    const source = String(loaded.source)
-    return source.includes('function isCollectionDue(') ? { ...loaded, source: source + wrapper } : loaded
+    if (!url.startsWith(`${checkout}dist/`) && !/\/(gc-decision|trash)\.ts$/.test(url)) return loaded
+    const source = String(loaded.source).replace(/(?<=\brestorableMs = )\w+/, '5000')
+    return { ...loaded, source: source.includes('function isCollectionDue(') ? source + wrapper : source }
   }
 })

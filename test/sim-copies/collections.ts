@@ -1,5 +1,5 @@
 /**
- * The profile `collections`: every member is short of space or nearly full, so each unpin starts an automatic collection. Sites change
+ * The profile `collections`: every member is short of space or nearly full, so each purge starts an automatic collection. Sites change
  * meanwhile, and peers restart. In the end a nearly full member must free its garbage beside a client that could keep it from that.
  */
 import type { Random } from '../sim/random.ts'

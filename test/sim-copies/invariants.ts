@@ -33,6 +33,7 @@ export type Invariant =
   | 'held content is never removed'
   | 'after the hold ends, the copies go'
   | 'a restore tells the truth about content'
+  | 'a removed pin can be restored for a day'
   | 'every pin reaches its copies'
   | 'the kubos are connected again'
   | 'a pin completes if enough members are healthy'

@@ -45,7 +45,13 @@ export class Owner {
     await this.#call(`pin ${root.cid}`, api => api.pin(root.cid, { name, replicationMin: 1, replicationMax: 1, ...options }))
   }
 
-  async unpin({ cid }: Block): Promise<void> {
+  /** Removes the pin and purges it from the trash, so that its blocks are garbage at once. */
+  async unpin(root: Block): Promise<void> {
+    await this.trash(root)
+    await this.#call(`purge ${root.cid}`, async (_, { peer }) => peer && Array.fromAsync(peer.emptyTrash({ cids: [root.cid] })))
+  }
+
+  async trash({ cid }: Block): Promise<void> {
     const { log, invariants } = this.#parts.world
     const unpinned = this.#call(`unpin ${cid}`, async api => log.pins.has(cid) && api.unpin(cid))
     await invariants.whileUnpinning(cid, unpinned)

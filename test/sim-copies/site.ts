@@ -86,11 +86,16 @@ export class Site {
     },
     'removal and restore': async old => {
       const { world, owner, random } = this.#parts
-      await owner.unpin(old)
+      const holders = world.kubos.filter(({ pins }) => pins.has(old.cid))
+      await owner.trash(old)
       const isCollected = () =>
         world.kubos.some(({ isCollecting, blocks, pins }) => isCollecting && blocks.has(old.cid) && !pins.has(old.cid))
       if (await world.until(isCollected, { limitMs: random.pick([1_000, minuteMs]), everyMs: 500 }))
         world.count('restores during a collection')
+      // A restore would interrupt the collection.
+      if (random.chance(0.5)) await world.until(() => !isCollected(), { limitMs: minuteMs, everyMs: 500 })
+      const robbed = holders.find(kubo => kubo.repoBytes < 0.85 * kubo.storageMaxBytes && blocksOf(old).some(block => !kubo.canRead(block)))
+      if (robbed) world.fail('a removed pin can be restored for a day', `${robbed.id} has room, and has deleted blocks of ${old.cid}`)
       world.count(`restored as ${await owner.restore(old)}`)
     }
   }

@@ -60,6 +60,9 @@ export async function year(run: Run, { minutes, isReleased }: { readonly minutes
   const load = new Load(run, machines, { blocks: (turnovers * firstBlocks * minutes) / yearMinutes, ms: minutes * 60_000 })
   const watch = new HealthWatch(run, machines)
   run.every(500, () => watch.check())
+  // The peers' clocks are real, so the trash is emptied of what was removed a day ago in the time of this run.
+  const dayMs = (yearMinutes * 60_000) / 365
+  run.every(dayMs, async () => void (await Array.fromAsync(machines.client.emptyTrash({ until: Date.now() - dayMs })).catch(() => {})))
   const passed = () => `${(load.uploadedBlocks / firstBlocks).toFixed(1)} capacities`
   run.every(30_000, async () => run.say(`${passed()}; disks ${percents(disks.map(usedShareOf))}; ${watch.balancedBytes.size} balances`))
 

@@ -11,17 +11,31 @@ import { hasReached, roomUntil } from '../../reports/member-space.ts'
 import type { GarbageCollector } from '../../space/garbage-collector.ts'
 import type { GracePeriods } from '../../space/grace-periods.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
-import { attemptAfter, drainMsAfter, type GcAttempt, type GcClaim, hasTurn, isCollectionDue, overridesAfter } from './gc-decision.ts'
+import {
+  attemptAfter,
+  bytesToRelease,
+  drainMsAfter,
+  type GcAttempt,
+  type GcClaim,
+  type GcSituation,
+  hasTurn,
+  isCollectionDue,
+  overridesAfter
+} from './gc-decision.ts'
 import type { GraceRetention } from './grace-retention.ts'
-import type { KeptLists } from './kept-lists.ts'
+import { type KeptLists, noSpace } from './kept-lists.ts'
 import type { PauseWatch } from './pause-watch.ts'
+import type { RemovedContent } from './removed-content.ts'
 
 export interface AutoCollectorParts {
   readonly self: PeerId
   readonly collection: Pick<GarbageCollector, 'collect'>
-  readonly newRetention: (options: { readonly isNearlyFull: boolean }) => GraceRetention
+  readonly newRetention: (options: { readonly isNearlyFull: boolean; readonly removed: RemovedContent }) => GraceRetention
+  readonly newRemovedContent: (options: { readonly releaseBytes: number }) => RemovedContent
+  /** The copies so far that the trash has stopped keeping before their time, or at the end of a long hold. */
+  readonly purgedCopies: () => number
   readonly lists: Pick<KeptLists, 'release'>
-  readonly grace: Pick<GracePeriods, 'onWanted'>
+  readonly grace: Pick<GracePeriods, 'onWanted' | 'unpins'>
   readonly pauses: Pick<PauseWatch, 'refresh' | 'isPaused' | 'isInformed' | 'onCollected'>
   readonly informer: Pick<Informer, 'refresh' | 'reportSection'>
   readonly kubo: Pick<Kubo, 'unpins'>
@@ -44,6 +58,13 @@ interface Running {
   readonly ended: Promise<void>
 }
 
+/** Copies that have lost their pin in Kubo since the peer started, by cause. */
+interface Counts {
+  readonly moves: number
+  readonly purges: number
+  readonly removals: number
+}
+
 /** The space is measured often enough for a disk that fills at this rate. */
 const fillBytesPerMs = 500_000
 const poll = { minMs: 1_000, maxMs: 10_000 } as const
@@ -62,8 +83,8 @@ export class AutoCollector {
   #running: Running | undefined
   #last: GcAttempt | undefined
   #failure: string | undefined
-  /** The value of `Kubo.unpins` when the last attempt began. */
-  #unpinsBefore = 0
+  /** When the last attempt began. */
+  #countsBefore: Counts = { moves: 0, purges: 0, removals: 0 }
   #suspensions = 0
 
   constructor(parts: AutoCollectorParts) {
@@ -90,16 +111,34 @@ export class AutoCollector {
   }
 
   async #work(signal: AbortSignal): Promise<number | undefined> {
-    const { pauses, informer, kubo, tracker, isOn, isWanted, clock } = this.#parts
+    const { pauses, informer, isOn } = this.#parts
     if (!isOn()) return undefined
     await Promise.all([informer.refresh({ signal }), pauses.refresh()])
     const space = informer.reportSection
-    const [copies, unpins] = [tracker.counts().pinned, kubo.unpins - this.#unpinsBefore]
-    const isDue = isCollectionDue({ nowMs: clock.monotonicMs(), space, last: this.#last, copies, unpins, isWanted: isWanted() })
+    const isDue = isCollectionDue(this.#situation())
     const mayBegin = !pauses.isPaused({ isDue }) && pauses.isInformed && this.#suspensions === 0
     if (isDue && mayBegin && this.#hasTurn(Number.POSITIVE_INFINITY)) await this.#claim(signal)
     const roomBytes = roomUntil('moves stop', space) ?? 0
     return Math.min(poll.maxMs, Math.max(poll.minMs, roomBytes / fillBytesPerMs))
+  }
+
+  #situation(): GcSituation {
+    const { informer, tracker, isWanted, clock } = this.#parts
+    const [now, before] = [this.#counts(), this.#countsBefore]
+    return {
+      nowMs: clock.monotonicMs(),
+      space: informer.reportSection,
+      last: this.#last,
+      copies: tracker.counts().pinned,
+      unpins: now.purges - before.purges + Math.max(0, now.moves - before.moves),
+      hasRemovals: now.removals > before.removals,
+      isWanted: isWanted()
+    }
+  }
+
+  #counts(): Counts {
+    const { kubo, grace, purgedCopies } = this.#parts
+    return { moves: kubo.unpins - grace.unpins, purges: purgedCopies(), removals: grace.unpins }
   }
 
   #hasTurn(claimedAt: number): boolean {
@@ -130,9 +169,12 @@ export class AutoCollector {
   }
 
   async #attempt(abort: AbortScope): Promise<void> {
-    const { pauses, informer, kubo, newRetention, clock, log } = this.#parts
-    const [startMs, before, unpins] = [clock.monotonicMs(), informer.reportSection, kubo.unpins]
-    const retention = newRetention({ isNearlyFull: hasReached('nearly full', before) })
+    const { pauses, informer, newRetention, newRemovedContent, clock, log } = this.#parts
+    const [situation, counts] = [this.#situation(), this.#counts()]
+    const { nowMs: startMs, space: before } = situation
+    const releaseBytes = bytesToRelease(situation)
+    const removed = newRemovedContent({ releaseBytes })
+    const retention = newRetention({ isNearlyFull: hasReached('nearly full', before), removed })
     const { blocks, failure } = await this.#collect(retention, abort)
     const endMs = clock.monotonicMs()
     const tookMs = Math.round(endMs - startMs)
@@ -141,8 +183,20 @@ export class AutoCollector {
     const hasFailed = isInterrupted || (blocks === 0 && failure !== undefined)
     const kept = retention.keptBlocks
     this.#failure = hasFailed && !isInterrupted ? failure?.slice(0, failureLengthMax) : undefined
-    this.#last = attemptAfter(this.#last, { endMs, tookMs, before, space: informer.reportSection, hasFailed, hasKept: kept > 0 })
-    this.#unpinsBefore = unpins
+    this.#last = attemptAfter(this.#last, {
+      endMs,
+      tookMs,
+      before,
+      space: informer.reportSection,
+      hasFailed,
+      hasKept: kept > removed.keptBlocks,
+      hasKeptRemoved: removed.keptBlocks > 0 || (hasFailed && situation.hasRemovals === true),
+      hasReleased: releaseBytes > 0 && (!hasFailed || failure === noSpace.message),
+      wasReleaseInVain: releaseBytes > 0 && hasFailed
+    })
+    this.#countsBefore = counts
+    if (!hasFailed && removed.releasedPins > 0)
+      log.warn({ pins: removed.releasedPins }, 'the content of the oldest removed pins was deleted early, to make room')
     if (!hasFailed) pauses.onCollected()
     if (failure === undefined) retention.forgetGarbage()
     log.info({ blocks, kept, tookMs, reason: failure }, hasFailed ? 'garbage not collected' : 'garbage collected')

@@ -3,6 +3,7 @@ import type { AutoGcApi } from '../../../src/api/auto-gc.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { autoGcOffSection } from '../../health/problems/space-problems.ts'
 import { holds } from '../../placement/allocator.ts'
+import { hasReached } from '../../reports/member-space.ts'
 import { hasMode } from '../../tracker/records.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
@@ -17,6 +18,7 @@ import { GraceRetention, type GraceRetentionParts } from './grace-retention.ts'
 import { KeptLists } from './kept-lists.ts'
 import { pauseCalls, pauseRow, pauseTable } from './pause-table.ts'
 import { PauseWatch } from './pause-watch.ts'
+import { countPurged, RemovedContent, type RemovedContentParts } from './removed-content.ts'
 
 /** `isWanted` is as in `GcSituation.isWanted` */
 export function buildAutoGc(
@@ -31,11 +33,15 @@ export function buildAutoGc(
   const arriving = new ArrivingPins(facts)
   const lists = new KeptLists({ store, batches: kubo.batches })
   const retentionParts = { ...facts, arriving, lists, pauses }
+  const removedParts = { ...facts, ...trashFactsOf(core), lists }
+  let purgedCopies = 0
   const setting = new AutoGcSwitch({ kubo, onChange: () => collector.wakeup.wake() }, settings)
   const collector: AutoCollector = new AutoCollector({
     self,
     collection: core.copies.collection,
     newRetention: options => new GraceRetention(retentionParts, options),
+    newRemovedContent: options => new RemovedContent(removedParts, options),
+    purgedCopies: () => purgedCopies,
     lists,
     grace: core.admission.grace,
     pauses,
@@ -56,8 +62,10 @@ export function buildAutoGc(
     health: autoGcHealth(core, { setting, collector, pauses }),
     async start(subscriptions) {
       await lists.load()
+      if (settings.autoGc === false) return
       // This comes before the subscription of the arrivals, which forget a pin when it is removed.
-      if (settings.autoGc !== false) subscriptions.use(pinset.onChange(changes => arriving.onPins(changes)))
+      subscriptions.use(pinset.onChange(changes => arriving.onPins(changes)))
+      subscriptions.use(pinset.onTrashChange(changes => (purgedCopies += countPurged(changes, facts))))
     },
     workers: [
       lists.worker,
@@ -92,6 +100,20 @@ function factsOf({
     longFetches: () =>
       peers.roster.ids.flatMap(id => (id === self ? ipfs.tracker.partial.reportSection : monitor.of(id)?.report.longFetches) ?? []),
     nowMs: peers.time.latestMs
+  }
+}
+
+function trashFactsOf({ pinset, ipfs }: Core): Pick<RemovedContentParts, 'rows' | 'sizeOf' | 'hasLastRoomOnly'> {
+  return {
+    rows: range => pinset.trash.list(range),
+    async sizeOf(pin, options) {
+      const { repoBytes = 0, scarcity } = ipfs.informer.reportSection
+      // Small files may use up the blocks or inodes of a disk, and each of their bytes then counts for more.
+      const weight = scarcity?.contentBytes ? repoBytes / scarcity.contentBytes : 1
+      // A root can state any size, or none.
+      return Math.min(repoBytes, weight * ((await ipfs.sizes.estimate(pin, options)) ?? repoBytes))
+    },
+    hasLastRoomOnly: () => hasReached('moves stop', ipfs.informer.reportSection)
   }
 }
 

@@ -17,6 +17,12 @@ export interface GcAttempt {
   readonly backoff?: keyof typeof backoffs
   /** Failed attempts in a row, with this one. */
   readonly failures: number
+  /** Whether the content of removed pins still takes space. */
+  readonly hasRemovedContent?: boolean
+  /** Attempts that have given up such content since the member last had room. */
+  readonly releases?: number
+  /** It was to give up such content, and has failed. */
+  readonly wasReleaseInVain?: boolean
 }
 
 export interface GcSituation {
@@ -25,8 +31,10 @@ export interface GcSituation {
   readonly last: GcAttempt | undefined
   /** The copies that its Kubo has. */
   readonly copies: number
-  /** The copies that its Kubo has unpinned since the last attempt began. */
+  /** The copies that have become garbage since the last attempt began. */
   readonly unpins: number
+  /** Whether pins were removed since then. Their copies are no garbage yet. */
+  readonly hasRemovals?: boolean
   /** A balance needs the space of its garbage, so the member collects although it may have room. */
   readonly isWanted?: boolean
 }
@@ -57,16 +65,35 @@ const backoffs = {
   keeping: { minMs: 5_000, maxMs: 600_000, nearlyFullMsMax: 60_000 },
   failure: { minMs: 2_000, maxMs: 600_000 }
 } as const
+/** Free shares of the total space. Removed content is given up just before `nearly full`, so that it raises no alarm. */
+const freeShares = { tight: 0.12, afterRelease: 0.2 } as const
+/** Removed pins may share most of their blocks with others, so an attempt that has freed too little is followed by a larger one. */
+const releaseFactor = 4
+const releasesMax = 20
 const drain = { minMs: 5_000, maxMs: 600_000 } as const
 
-export function isCollectionDue({ nowMs, space, last, copies, unpins, isWanted = false }: GcSituation): boolean {
+export function isCollectionDue(situation: GcSituation): boolean {
+  const { nowMs, space, last, copies, unpins, isWanted = false } = situation
   const isShort = hasReached('short', space)
   if (!isShort && !isWanted) return false
   if (last === undefined || (isShort && hasFilledUp(last.space, space))) return true
+  const mustRelease = bytesToRelease(situation) > 0
+  if (mustRelease && last.hasRemovedContent && last.failures === 0) return true
   const restedMs = nowMs - last.endMs
   if (restedMs < restFactor * last.tookMs) return false
-  const hasNewGarbage = isWanted || (unpins > 0 && (unpins >= unpinShareMin * copies || hasReached('nearly full', space)))
+  const hasNewGarbage = isWanted || mustRelease || (unpins > 0 && (unpins >= unpinShareMin * copies || hasReached('nearly full', space)))
   return restedMs >= last.backoffMs || (hasNewGarbage && last.failures === 0)
+}
+
+/**
+ * How much of the content of removed pins the next attempt gives up. That is nothing unless the member is about to refuse uploads: its
+ * space is tight and still filling up, or has only the last room left. A member's first attempt takes the other garbage.
+ */
+export function bytesToRelease({ space, last, hasRemovals }: Pick<GcSituation, 'space' | 'last' | 'hasRemovals'>): number {
+  if (last === undefined || !(last.hasRemovedContent || hasRemovals) || !isTight(space)) return 0
+  if (!hasReached('moves stop', space) && !hasFilledUp(last.space, space) && !last.wasReleaseInVain) return 0
+  const lackingBytes = freeShares.afterRelease * totalOf(space) - (space.freeBytes ?? 0)
+  return Math.max(1, lackingBytes) * releaseFactor ** Math.min(last.releases ?? 0, releasesMax)
 }
 
 /**
@@ -91,15 +118,23 @@ export function overridesAfter(last: GcAttempt | undefined, space: ReportedSpace
   return drainMsAfter(last) === drain.maxMs ? 'uploads of customers' : 'fetches'
 }
 
-interface GcOutcome extends Pick<GcAttempt, 'endMs' | 'tookMs' | 'space'> {
+interface GcOutcome extends Pick<GcAttempt, 'endMs' | 'tookMs' | 'space' | 'wasReleaseInVain'> {
   /** The space at its start. */
   readonly before: ReportedSpace
   readonly hasFailed: boolean
   /** Whether it has kept blocks that have no pin. */
   readonly hasKept?: boolean
+  /** Whether it has kept the content of removed pins. That does not count for `hasKept`, because it stays for a day. */
+  readonly hasKeptRemoved?: boolean
+  /** Whether it has given up such content, or has failed because the list of it did not fit on the disk. */
+  readonly hasReleased?: boolean
 }
 
-export function attemptAfter(last: GcAttempt | undefined, { before, hasFailed, hasKept, ...attempt }: GcOutcome): GcAttempt {
+export function attemptAfter(last: GcAttempt | undefined, outcome: GcOutcome): GcAttempt {
+  const { before, hasFailed, hasKept, hasKeptRemoved = false, hasReleased = false, ...ended } = outcome
+  const hasRemovedContent = hasKeptRemoved || (hasFailed && last?.hasRemovedContent === true)
+  const releases = isTight(ended.space) ? (last?.releases ?? 0) + Number(hasReleased) : 0
+  const attempt = { ...ended, hasRemovedContent, releases }
   const freedBytes = (attempt.space.freeBytes ?? 0) - (before.freeBytes ?? 0)
   const failures = hasFailed ? (last?.failures ?? 0) + 1 : 0
   if (!hasFailed && freedBytes >= littleShare * totalOf(before)) return { ...attempt, backoffMs: 0, failures }
@@ -110,10 +145,15 @@ export function attemptAfter(last: GcAttempt | undefined, { before, hasFailed, h
   return { ...attempt, backoff, backoffMs, failures }
 }
 
-/** Whether half of the room until `moves stop` is gone. So attempts come closer together as the member nears it. */
+/** Whether half of the room until `moves stop` is gone, or the space has become tight. So attempts come closer together as it fills. */
 function hasFilledUp(then: ReportedSpace, now: ReportedSpace): boolean {
   const grownBytes = (then.freeBytes ?? 0) - (now.freeBytes ?? 0)
-  return grownBytes >= Math.max((roomUntil('moves stop', then) ?? 0) / 2, growthShareMin * totalOf(now))
+  if (grownBytes < growthShareMin * totalOf(now)) return false
+  return grownBytes >= (roomUntil('moves stop', then) ?? 0) / 2 || (isTight(now) && !isTight(then))
+}
+
+function isTight(space: ReportedSpace): boolean {
+  return hasReached('moves stop', space) || (space.freeBytes ?? Number.POSITIVE_INFINITY) <= freeShares.tight * totalOf(space)
 }
 
 function totalOf({ maxBytes = 0, totalBytes = maxBytes }: ReportedSpace): number {

@@ -9,6 +9,7 @@ import type { ArrivingPins, ArrivingPinsParts } from './arriving-pins.ts'
 import { type Claim, claimOnUnknown, hourMs, isKept } from './grace-rule.ts'
 import { KeptBlocks, type KeptBlocksParts, newVisited, type Visited } from './kept-blocks.ts'
 import type { PauseWatch } from './pause-watch.ts'
+import type { RemovedContent } from './removed-content.ts'
 
 export interface GraceRetentionParts extends KeptBlocksParts, ArrivingPinsParts {
   readonly grace: Pick<GracePeriods, 'entries' | 'unknownAt' | 'forget'>
@@ -39,17 +40,19 @@ export class GraceRetention implements Retention {
   readonly #walked = new Set<GraceEntry>()
   /** Versions of MFS share nearly all their blocks, so no pass walks those again. */
   #visitedInMfs = newVisited()
+  readonly #removed: RemovedContent
   #searchedAt = 0
   #garbage: readonly GraceEntry[] = []
 
-  constructor(parts: GraceRetentionParts, { isNearlyFull }: { readonly isNearlyFull: boolean }) {
+  constructor(parts: GraceRetentionParts, { isNearlyFull, removed }: { readonly isNearlyFull: boolean; readonly removed: RemovedContent }) {
     this.#parts = parts
+    this.#removed = removed
     this.#isNearlyFull = isNearlyFull
     this.#kept = new KeptBlocks(parts)
   }
 
   get keptBlocks(): number {
-    return this.#kept.count
+    return this.#kept.count + this.#removed.keptBlocks
   }
 
   onSearch(): void {
@@ -71,6 +74,7 @@ export class GraceRetention implements Retention {
   async prepare(options: Abortable): Promise<void> {
     const situation = { searchedAt: this.#searchedAt, claims: this.#claims(), isNearlyFull: this.#isNearlyFull }
     this.#requireKnown(situation.claims)
+    await this.#removed.keep(options)
     const { kept = [], garbage = [] } = Object.groupBy(this.#parts.grace.entries, entry => (isKept(entry, situation) ? 'kept' : 'garbage'))
     this.#garbage = garbage
     const unwalked = kept.filter(entry => !this.#walked.has(entry))
@@ -94,6 +98,7 @@ export class GraceRetention implements Retention {
     for await (const { cid } of this.#parts.partial.spared()) this.#ownPins.add(cid)
     for (const cid of this.#ownPins) await this.#addPart(cid, options)
     await this.#kept.flush(options)
+    await this.#removed.flush(options)
   }
 
   /** Call it once Kubo has collected. */

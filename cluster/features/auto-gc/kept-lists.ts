@@ -20,7 +20,7 @@ export interface KeptListsParts {
 const row = key('p/kept')
 const storedLists = z.array(z.string().transform(parseCid))
 const retryMs = 5_000
-const noSpace = refused(
+export const noSpace = refused(
   'nothing was collected: the disk has no space for the list of the blocks that may still be needed. Free some MB on it, or run "flotilla ipfs gc", which takes those blocks too'
 )
 

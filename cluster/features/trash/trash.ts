@@ -46,6 +46,12 @@ export interface TrashSettings {
 
 export const trashKeepMs = 30 * 86_400_000
 export const trashRowsMax = 1_000_000
+/** A removed pin can be restored for this time: its row stays, and automatic collections keep its content while there is room. */
+export const restorableMs = 86_400_000
+/** Rows stay for that time until there are this many times the limit. */
+const excessMax = 10
+/** Recent rows may keep the trash above its limit, and it is then read only this often. */
+const surplusRestMs = 3_600_000
 /** Edits in one log entry, which fits into a transaction of etcd. */
 const editsMax = 120
 /** Restored pins whose content is looked up in one call to each peer. */
@@ -68,6 +74,7 @@ export class Trash {
   readonly worker: Worker
   readonly #parts: TrashParts
   readonly #settings: TrashSettings
+  #surplusRestsUntilMs = 0
 
   constructor(parts: TrashParts, settings: TrashSettings) {
     this.#parts = parts
@@ -200,7 +207,7 @@ export class Trash {
           ids.map(id => ({ id, change: 'release' })),
           { signal }
         )
-      await this.#purge(this.#surplus(), { signal })
+      await this.#purge(this.#surplus(nowMs), { signal })
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
     }
@@ -212,20 +219,22 @@ export class Trash {
   }
 
   /** The oldest rows of the authors that have the most, so that one busy author does not push out the removals of the others. */
-  async *#surplus(): AsyncIterable<TrashRow> {
+  async *#surplus(nowMs: number): AsyncIterable<TrashRow> {
     const { rowsMax = trashRowsMax } = this.#settings
     const { rows, held } = this.#parts.pinset.trashCounts
-    if (rows - held <= rowsMax) return
+    const sparesRecent = rows - held <= excessMax * rowsMax
+    if (rows - held <= rowsMax || (sparesRecent && nowMs < this.#surplusRestsUntilMs)) return
     const counts = new Map<string, number>()
     for await (const { by } of this.#rows()) counts.set(by, (counts.get(by) ?? 0) + 1)
     // A tenth is freed at once, because each run reads the whole trash.
     const cap = capFor([...counts.values()], Math.ceil(0.9 * rowsMax))
-    for await (const row of this.#rows()) {
+    for await (const row of this.#rows(sparesRecent ? { until: nowMs - restorableMs } : {})) {
       const count = counts.get(row.by) ?? 0
       if (count <= cap) continue
       counts.set(row.by, count - 1)
       yield row
     }
+    this.#surplusRestsUntilMs = nowMs + surplusRestMs
   }
 
   async #purge(rows: AsyncIterable<TrashRow>, options: Abortable): Promise<void> {

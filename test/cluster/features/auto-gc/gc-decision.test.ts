@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   attemptAfter,
+  bytesToRelease,
   drainMsAfter,
   type GcAttempt,
   type GcSituation,
@@ -15,6 +16,12 @@ const used = (percent: number) => ({ freeBytes: (100 - percent) * 1e6, maxBytes:
 
 function attempt(from: number, to: number, { last, hasFailed = false }: { last?: GcAttempt; hasFailed?: boolean } = {}): GcAttempt {
   return attemptAfter(last, { before: used(from), space: used(to), endMs: 0, tookMs: 1_000, hasFailed })
+}
+
+/** An attempt that has kept the content of removed pins. */
+function keeping(from: number, to: number, { last, hasReleased = false }: { last?: GcAttempt; hasReleased?: boolean } = {}): GcAttempt {
+  const outcome = { before: used(from), space: used(to), endMs: 0, tookMs: 1_000, hasFailed: false }
+  return attemptAfter(last, { ...outcome, hasKeptRemoved: true, hasReleased })
 }
 
 function isDue(percent: number, situation: Partial<GcSituation> = {}): boolean {
@@ -55,7 +62,27 @@ test('a member that fills up with pins tries a few more times before moves stop,
     attempts.push(percent)
     last = attempt(percent, percent, { last })
   }
-  assert.deepEqual(attempts, [85.5, 90, 92.5, 93.5])
+  assert.deepEqual(attempts, [85.5, 88, 91.5, 93])
+})
+
+test('removed pins make no collection due while the member has room, or does not fill up', () => {
+  for (const percent of [80, 91]) {
+    const last = keeping(percent, percent)
+    assert.equal(isDue(percent, { last, hasRemovals: true, nowMs: 59_000 }), false)
+    assert.equal(bytesToRelease({ space: used(percent), last, hasRemovals: true }), 0)
+    assert.equal(last.backoff, 'little')
+  }
+})
+
+test('a member that is about to refuse uploads gives up removed content, and more each time that this frees too little', () => {
+  const releasedAt = (percent: number, last?: GcAttempt, hasRemovals = false) => bytesToRelease({ space: used(percent), last, hasRemovals })
+  assert.deepEqual([releasedAt(86, keeping(76, 76)), releasedAt(88, keeping(86, 86)), releasedAt(96)], [0, 8e6, 0])
+  const inVain = keeping(96, 96, { hasReleased: true })
+  assert.deepEqual([releasedAt(96, keeping(96, 96)), releasedAt(96, inVain), isDue(96, { last: inVain })], [16e6, 64e6, true])
+  assert.equal(releasedAt(88, keeping(96, 80, { last: inVain, hasReleased: true })), 8e6)
+  const last = attempt(96, 96)
+  assert.deepEqual([releasedAt(96, last), isDue(96, { last, nowMs: 9_000 })], [0, false])
+  assert.deepEqual([releasedAt(96, last, true), isDue(96, { last, nowMs: 9_000, hasRemovals: true })], [16e6, true])
 })
 
 test('a member that was too busy tries again soon, and waits longer for its uploads', () => {
