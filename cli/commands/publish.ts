@@ -27,7 +27,8 @@ function described(publication: Publication): readonly string[] {
   const { name, prefix, metadata, hasNames, pins, bytes, waiting, publishedAt, error, progress, link, copies } = publication
   const chosen = [
     ...(prefix === '' ? [] : [`names that begin with ${prefix}`]),
-    ...Object.entries(metadata).map(([key, value]) => `${key}=${value}`)
+    ...Object.entries(metadata).map(([key, value]) => `${key}=${value}`),
+    ...(prefix === '' && publication.withCustomers ? ['also those of customers'] : [])
   ]
   const rows = [
     [
@@ -74,7 +75,7 @@ export const publishCommand = command({
   builder: parser =>
     withPositional(parser)
       .positional('name', { type: 'string', describe: 'Name of the pinset, which followers see' })
-      .option('prefix', { type: 'string', describe: 'Publish only pins whose names begin with this [default: all pins]' })
+      .option('prefix', { type: 'string', describe: 'Publish only pins whose names begin with this [default: all but those of customers]' })
       .option('meta', {
         type: 'string',
         array: true,
@@ -82,6 +83,7 @@ export const publishCommand = command({
         default: [],
         describe: 'Publish only pins with this metadata, as key=value'
       })
+      .option('customers', { type: 'boolean', describe: 'Without --prefix, publish the pins of customers too' })
       .option('names', { type: 'boolean', describe: 'Publish the names of the pins too; old lists stay readable forever' })
       .option('address', {
         type: 'string',
@@ -95,9 +97,9 @@ export const publishCommand = command({
       .example('$0 publish books --prefix books/', 'prints the command for followers')
       .example('$0 publish ls', 'what followers hold')
       .epilogue(
-        'Followers fetch the list from the gateway port (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; but either of --prefix and --meta replaces both. --prefix "" means all pins, and --no-names turns --names off.'
+        'Followers fetch the list from the gateway port (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; but either of --prefix and --meta replaces both. --prefix "" removes the prefix, and --no-names and --no-customers turn those off.'
       ),
-  async handler({ name, prefix, meta, names, address, ...options }) {
+  async handler({ name, prefix, meta, customers, names, address, ...options }) {
     if (name === undefined) throw invalid('which name? flotilla publish NAME, or "flotilla publish ls" for what is published')
     requirePublicationName(name)
     const metadata = parseMetadata(meta)
@@ -109,6 +111,7 @@ export const publishCommand = command({
     const made = await client.publish(name, {
       prefix: chosen?.prefix,
       metadata: chosen?.metadata,
+      withCustomers: customers ?? (before?.withCustomers === false && chosen === before ? false : undefined),
       hasNames: names ?? before?.hasNames,
       ...(addresses.length > 0 && { addresses })
     })

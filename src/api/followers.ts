@@ -16,10 +16,12 @@ import { cid, count, flag, list, number, orEmpty, parsed, text, textList, textMa
 import * as param from './params.ts'
 
 export interface PublishOptions {
-  /** Only pins whose names begin with it. Default: all pins. */
+  /** Only pins whose names begin with it. Default: all pins but those of customers. */
   readonly prefix?: string | undefined
   /** Only pins with these metadata. */
   readonly metadata?: Readonly<Record<string, string>> | undefined
+  /** Whether the requests of customers count. Default: only with a prefix, or if the list has had those of all owners. */
+  readonly withCustomers?: boolean | undefined
   /** Whether the list has the names of the pins. Default: it does not, because old lists stay readable for ever. */
   readonly hasNames?: boolean | undefined
   /** Where followers reach the gateway ports of the cluster, such as `https://archive.example`. Default: from the addresses of the peers. */
@@ -33,6 +35,8 @@ export interface Publication {
   readonly link: string
   readonly prefix: string
   readonly metadata: Readonly<Record<string, string>>
+  /** Whether the requests of customers count. Absent from a peer of 0.8.0, where they do. */
+  readonly withCustomers?: boolean
   readonly hasNames: boolean
   readonly createdAt: number
   readonly createdBy: string
@@ -209,6 +213,7 @@ export const publicationJson = object<Publication>({
   link: field('link', text),
   prefix: field('prefix', text),
   metadata: field('metadata', textMap),
+  withCustomers: optional('customers', flag),
   hasNames: field('names', flag),
   createdAt: field('created', time),
   createdBy: field('created_by', text),
@@ -224,6 +229,7 @@ component(publicationJson, 'Publication', 'A published pinset.', {
   link: 'what a follower types: `flotilla follow LINK`',
   prefix: 'the beginning of the names of its pins; empty: all pins',
   metadata: 'metadata that its pins have',
+  customers: 'whether the requests of customers count',
   names: 'whether the list has the names of the pins',
   created_by: 'the user or the token that published it',
   published: 'when the present list was signed; empty: there is none yet',
@@ -286,11 +292,15 @@ export const followersCalls: Declarations<FollowersApi> = {
     isSigned: true,
     args: [publicationName],
     options: {
-      prefix: param.text('prefix', doc('publishes only pins whose names begin with it', { absent: 'all pins' })),
+      prefix: param.text('prefix', doc('publishes only pins whose names begin with it', { absent: 'all pins but those of customers' })),
       metadata: param.query(
         'metadata',
         metadataFormat,
         doc('publishes only pins with these metadata, a JSON object with texts', { absent: 'all pins' })
+      ),
+      withCustomers: param.flag(
+        'customers',
+        doc('whether the requests of customers count', { absent: 'only with a prefix, or if the list has had those of all owners' })
       ),
       hasNames: param.flag(
         'names',

@@ -32,6 +32,8 @@ test('publishing a name again keeps the options that are left out', async t => {
   assert.deepEqual(await publish('--address', '127.0.0.1:2'), ['books/', { open: 'yes' }, true, '127.0.0.1:2'])
   assert.deepEqual(await publish('--no-names'), ['books/', { open: 'yes' }, false, '127.0.0.1:2'])
   assert.deepEqual(await publish('--prefix', ''), ['', {}, false, '127.0.0.1:2'])
+  const hasCustomers = async (...words: string[]) => publish(...words).then(async () => (await client.publications())[0]?.withCustomers)
+  assert.deepEqual([await hasCustomers(), await hasCustomers('--customers'), await hasCustomers('--names')], [false, true, true])
 })
 
 // Evidence for: Published pinsets

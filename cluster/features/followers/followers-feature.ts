@@ -59,9 +59,10 @@ export function buildFollowers(
       yield* (await pinset.exportSnapshot()).pins
     }
   }
-  const builder = new ListBuilder({ pinset: checkedPins, block, sizeOf, requireKubo: options => kubo.id(options), clock })
+  const prefixOf = (name: string) => core.owners.prefixOf(name)
+  const builder = new ListBuilder({ pinset: checkedPins, prefixOf, block, sizeOf, requireKubo: options => kubo.id(options), clock })
   const shared = { consensus, rpc: network, pinset, blocks: kubo.blocks, isLeader, nowMs, requireState, emit, clock, log }
-  const publisher = new Publisher({ ...shared, records, catalogue, followers, pinner, gateways, builder, restoredLists }, pace)
+  const publisher = new Publisher({ ...shared, prefixOf, records, catalogue, followers, pinner, gateways, builder, restoredLists }, pace)
   const kubos = () => {
     const others = members().flatMap(peer => (peer === self ? [] : [monitor.of(peer)?.report.ipfsAddresses ?? []]))
     return addressesForFollowers([informer.identity.addresses, ...others], Math.random)

@@ -47,6 +47,22 @@ export type PublicationChange =
 /** The publications by name. Each change makes a new map, so a reader can tell by identity whether there was one. */
 export type Publications = ReadonlyMap<string, AgreedPublication>
 
+/**
+ * A list has this key among its metadata if it leaves out the requests of customers. The format of a row is fixed, and has no other place
+ * for that. No pin has the key, so a leader of 0.8.0 lists nothing, instead of the pins of customers.
+ */
+export const withoutCustomersKey = 'flotilla/without-customers'
+
+/** The options that choose the pins of a list. */
+export function filterOf({ prefix, metadata: stored }: Pick<AgreedPublication, 'prefix' | 'metadata'>): ListFilter {
+  const { [withoutCustomersKey]: mark, ...metadata } = stored
+  return { prefix, metadata, withCustomers: mark === undefined }
+}
+
+export interface ListFilter extends Pick<AgreedPublication, 'prefix' | 'metadata'> {
+  readonly withCustomers: boolean
+}
+
 const inPlace = mapCache<AgreedPublication>()
 
 export const publicationTable: Table<Publications, AgreedPublication, PublicationChange> = {

@@ -5,12 +5,14 @@
  * Followers choose pins by size. Kubo is asked for sizes that the current list lacks, and a pin is left out until its size is known.
  */
 import { isFault } from '../../../../src/errors.ts'
+import { requestsOf, withRequests } from '../../../../src/pin-requests.ts'
 import type { Clock } from '../../../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../../../src/runtime/lifetime.ts'
 import { inParallel } from '../../../../src/runtime/pool.ts'
 import { TimeSlicer } from '../../../../src/runtime/time-slicer.ts'
 import { cidBytes } from '../../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../../src/types.ts'
+import type { PrefixOf } from '../../../pins/request-edits.ts'
 import { selected } from '../../../state/indexes/pin-match.ts'
 import type { Pinset } from '../../../state/pinset.ts'
 import {
@@ -30,10 +32,11 @@ import {
   shardOf
 } from '../format/list-format.ts'
 import type { ReadBlock } from '../format/pin-list.ts'
-import type { AgreedPublication } from '../publication-table.ts'
+import { type AgreedPublication, filterOf, type ListFilter } from '../publication-table.ts'
 
 export interface ListBuilderParts {
   readonly pinset: Pick<Pinset, 'get' | 'list'>
+  readonly prefixOf: PrefixOf
   readonly block: ReadBlock
   /** Bytes of a pin. @throws if that cannot be found out now */
   readonly sizeOf: (cid: Cid, options: Abortable) => Promise<number>
@@ -114,13 +117,14 @@ export class ListBuilder {
     before: ListRoot,
     { changed, waiting, signal }: { readonly changed: ReadonlySet<Cid>; readonly waiting: Set<Cid> } & Abortable
   ): AsyncGenerator<Block, ListRoot, undefined> {
+    const filter = filterOf(publication)
     const shards = [...before.shards]
     for (const [index, cids] of Map.groupBy(changed, cid => shardOf(hashOfCid(cidBytes(cid)), before.bits))) {
       const current = await this.#pinsOf(before, index, { signal })
       const pins = await Promise.all(cids.map(cid => this.#parts.pinset.get(cid)))
       const gone = new Set(cids)
       const others = current.filter(({ cid }) => !gone.has(cid))
-      const published = pins.flatMap(pin => (pin && asPublishedPin(publication, pin)) ?? [])
+      const published = pins.flatMap(pin => (pin && asPublishedPin(filter, pin, this.#parts.prefixOf)) ?? [])
       const listed = await this.#withSizes(published, { hasNames: publication.hasNames, current, waiting, signal })
       shards[index] = yield* this.#shard([...others, ...listed], before.shards[index]?.link)
       await this.#rest(signal)
@@ -133,10 +137,11 @@ export class ListBuilder {
     publication: AgreedPublication,
     { before, waiting, onProgress, signal }: { before: ListRoot | null; waiting: Set<Cid> } & Omit<BuildOptions, 'changed'>
   ): AsyncGenerator<Block, ListRoot, undefined> {
-    const { pinset } = this.#parts
+    const { pinset, prefixOf } = this.#parts
+    const filter = filterOf(publication)
     let count = 0
     for await (const pin of pinset.list()) {
-      if (asPublishedPin(publication, pin)) count++
+      if (asPublishedPin(filter, pin, prefixOf)) count++
       await this.#rest(signal)
     }
     const bits = bitsFor(count, before?.bits)
@@ -149,7 +154,7 @@ export class ListBuilder {
       const to = Math.ceil(((pass + 1) * 2 ** bits) / passes)
       const groups = Array.from({ length: to - from }, (): Named[] => [])
       for await (const pin of pinset.list()) {
-        const published = asPublishedPin(publication, pin)
+        const published = asPublishedPin(filter, pin, prefixOf)
         if (published) groups[shardOf(hashOfCid(cidBytes(pin.cid)), bits) - from]?.push(published)
         await this.#rest(signal)
       }
@@ -261,10 +266,19 @@ export class ListBuilder {
  * The pin under the name of a request that the list selects; `undefined` if there is none. Direct pins are left out: a follower could not
  * check what belongs to them.
  */
-export function asPublishedPin({ prefix, metadata }: Pick<AgreedPublication, 'prefix' | 'metadata'>, pin: Pin): Named | undefined {
+export function asPublishedPin({ prefix, metadata, withCustomers }: ListFilter, pin: Pin, prefixOf: PrefixOf): Named | undefined {
   if (pin.type !== 'pin' || pin.mode !== 'recursive') return undefined
-  const shown = selected(pin, { ...(prefix !== '' && { prefix }), ...(Object.keys(metadata).length > 0 && { metadata }) })
+  const offered = withCustomers ? pin : ofOperators(pin, prefixOf)
+  const shown = offered && selected(offered, { ...(prefix !== '' && { prefix }), ...(Object.keys(metadata).length > 0 && { metadata }) })
   return shown && cidBytes(pin.cid).length <= cidBytesMax ? { cid: pin.cid, name: shown.name } : undefined
+}
+
+/** The pin without the requests of customers. A plain request is a customer's also after the removal of its token. */
+function ofOperators(pin: Pin, prefixOf: PrefixOf): Pin | undefined {
+  const all = requestsOf(pin)
+  const own = all.filter(({ name, isPlain }) => !isPlain && prefixOf(name) === undefined)
+  if (own.length === 0) return undefined
+  return own.length === all.length ? pin : withRequests(pin, own)
 }
 
 function shortened(name: string): string {

@@ -20,12 +20,13 @@ import type { Clock } from '../../../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../../src/runtime/log.ts'
 import type { Worker } from '../../../../src/runtime/worker.ts'
-import type { Cid } from '../../../../src/types.ts'
+import type { Cid, Pin } from '../../../../src/types.ts'
 import type { Consensus } from '../../../consensus/consensus.ts'
 import type { EmitEvent } from '../../../events/events.ts'
 import type { Blocks } from '../../../kubo/blocks.ts'
 import { type Decoded, empty, endpoint, pairs } from '../../../net/endpoint.ts'
 import type { Rpc } from '../../../net/rpc.ts'
+import type { PrefixOf } from '../../../pins/request-edits.ts'
 import { decodeResult, encodeOperation, tableOperation } from '../../../state/operations.ts'
 import type { Pinset } from '../../../state/pinset.ts'
 import { recordTtlMs, sequenceByClock, signedRecord } from '../../ipns/ipns-record.ts'
@@ -34,10 +35,12 @@ import { keyOfCid } from '../format/list-format.ts'
 import type { ListPinner } from '../format/list-pinner.ts'
 import {
   type AgreedPublication,
+  filterOf,
   type PublicationChange,
   type Publications,
   publicationTable,
-  type SignedList
+  type SignedList,
+  withoutCustomersKey
 } from '../publication-table.ts'
 import type { Catalogue, Published } from './catalogue.ts'
 import { type Followers, isProven, isSilent } from './followers.ts'
@@ -51,6 +54,7 @@ export interface PublisherParts {
   readonly restoredLists: () => { readonly restoredAt: number; readonly sequence: number } | null
   readonly blocks: Pick<Blocks, 'import'>
   readonly records: Pick<RecordKeeper, 'keep' | 'changed'>
+  readonly prefixOf: PrefixOf
   readonly catalogue: Catalogue
   readonly followers: Followers
   readonly builder: ListBuilder
@@ -73,7 +77,8 @@ export interface PublisherSettings {
 }
 
 export const publicationsMax = 100
-const metadataMax = 20
+/** A row has room for 20 entries, of which one may be {@link withoutCustomersKey}. */
+const metadataMax = 19
 /** A record is valid for a week, so that followers find the list while the whole cluster is down. */
 const validMs = 7 * 86_400_000
 const intervalMs = 500
@@ -129,15 +134,17 @@ export class Publisher {
 
   /** Answers other members, and subscribes to the pinset until the result is disposed of. */
   start(): Disposable {
-    const { pinset, rpc, records } = this.#parts
+    const { pinset, rpc, records, prefixOf } = this.#parts
     records.keep(() => this.#records())
     progressEndpoint.serve(rpc, () => new Map([...this.#states].map(([name, { error, progress }]) => [name, { error, progress }])))
     const subscriptions = new DisposableStack()
     subscriptions.use(
       pinset.onChange(changes => {
-        for (const { changed, publication } of this.#states.values())
-          for (const { cid, before, after } of changes)
-            if ((before && asPublishedPin(publication, before)) || (after && asPublishedPin(publication, after))) changed?.add(cid)
+        for (const { changed, publication } of this.#states.values()) {
+          const filter = filterOf(publication)
+          const isListed = (pin: Pin | undefined) => pin && asPublishedPin(filter, pin, prefixOf)
+          for (const { cid, before, after } of changes) if (isListed(before) || isListed(after)) changed?.add(cid)
+        }
         for (const state of this.#states.values()) if ((state.changed?.size ?? 0) > changedMax) state.changed = null
       })
     )
@@ -167,7 +174,7 @@ export class Publisher {
     const publication = {
       name,
       prefix,
-      metadata,
+      metadata: hasCustomers(options, before) ? metadata : { ...metadata, [withoutCustomersKey]: 'true' },
       hasNames,
       addresses: addresses.slice(0, linkAddressesMax),
       seed: before?.seed ?? new Uint8Array(randomBytes(32)),
@@ -358,13 +365,12 @@ export class Publisher {
     publication: AgreedPublication,
     { progressByName, signal }: { readonly progressByName: ProgressByName } & Abortable
   ): Promise<Publication> {
-    const { name, prefix, metadata, hasNames, addresses, createdAt, createdBy, list } = publication
+    const { name, hasNames, addresses, createdAt, createdBy, list } = publication
     const published = this.#parts.catalogue.of(publication)
     const { error = '', progress } = progressByName.get(name) ?? {}
     return {
       name,
-      prefix,
-      metadata,
+      ...filterOf(publication),
       hasNames,
       createdAt,
       createdBy,
@@ -407,6 +413,11 @@ export class Publisher {
     if (positions.length === 0) return []
     return this.#parts.catalogue.cidsAt(published, positions, { signal: deadline(readTimeoutMs, signal) }).catch(() => [])
   }
+}
+
+/** A prefix says whose pins are meant. A list of all owners stays one, because its followers would otherwise see a mass removal. */
+function hasCustomers({ prefix = '', withCustomers }: PublishOptions, before: AgreedPublication | undefined): boolean {
+  return withCustomers ?? (prefix !== '' || (before?.prefix === '' && filterOf(before).withCustomers))
 }
 
 const aloneMax = 10

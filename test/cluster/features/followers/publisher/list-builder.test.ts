@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PinList } from '../../../../../cluster/features/followers/format/pin-list.ts'
-import type { AgreedPublication } from '../../../../../cluster/features/followers/publication-table.ts'
+import { type AgreedPublication, filterOf, withoutCustomersKey } from '../../../../../cluster/features/followers/publication-table.ts'
 import { asPublishedPin, ListBuilder } from '../../../../../cluster/features/followers/publisher/list-builder.ts'
 import { ClusterError } from '../../../../../src/errors.ts'
 import { TimeSlicer } from '../../../../../src/runtime/time-slicer.ts'
-import type { Cid } from '../../../../../src/types.ts'
+import type { Cid, Pin } from '../../../../../src/types.ts'
 import { testCid } from '../../../../support/cids.ts'
 import { examplePin } from '../../../../support/pins.ts'
 import { requestOf, sharedPin } from '../../../../support/shared-pins.ts'
@@ -32,6 +32,7 @@ class Lists {
     const sizeOf = (cid: Cid) => requireKubo().then(() => (this.lost.has(cid) ? assert.fail('nobody has it') : 100))
     const builder = new ListBuilder({
       pinset: { list, get: async () => undefined },
+      prefixOf: () => undefined,
       block,
       sizeOf,
       requireKubo,
@@ -85,7 +86,16 @@ test('a full build reports its progress', async () => {
 test('a list takes a shared pin under the name of the request that it selects', () => {
   const novel = requestOf('k1', 'books/novel', { meta: { licence: 'free' } })
   const pin = sharedPin(1, [novel, requestOf('k2', 'shop/sample', { created: 2_000, meta: { price: '3' } })])
-  const nameIn = (prefix: string, metadata = {}) => asPublishedPin({ prefix, metadata }, pin)?.name
+  const nameIn = (prefix: string, metadata = {}) => asPublishedPin({ prefix, metadata, withCustomers: true }, pin, () => undefined)?.name
   assert.deepEqual([nameIn('books/'), nameIn('', { licence: 'free' }), nameIn('shop/')], ['books/novel', 'books/novel', 'shop/sample'])
   assert.deepEqual([nameIn('books/', { price: '3' }), nameIn('films/')], [undefined, undefined])
+})
+
+test('a list without customers has no name or metadata of theirs, and a row of 0.8.0 keeps them', () => {
+  const theirs = [requestOf('k1', 'ann/secret', { created: 2_000, meta: { public: 'yes' } }), requestOf('k2', 'gone/x', { isPlain: true })]
+  const nameIn = (metadata: Record<string, string>, pin: Pin) =>
+    asPublishedPin(filterOf({ prefix: '', metadata }), pin, name => (name.startsWith('ann/') ? 'ann/' : undefined))?.name
+  const [marked, shared] = [{ [withoutCustomersKey]: 'true' }, sharedPin(1, [...theirs, requestOf('k3', 'ours')])]
+  assert.deepEqual([nameIn(marked, sharedPin(1, theirs)), nameIn(marked, shared)], [undefined, 'ours'])
+  assert.deepEqual([nameIn({ ...marked, public: 'yes' }, shared), nameIn({}, shared)], [undefined, 'ann/secret'])
 })
