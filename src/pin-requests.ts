@@ -371,7 +371,7 @@ export function authorOf(pin: Pin): string {
 }
 
 /** Converts a pin from a response or an export to its stored form, which has the author in the metadata. */
-export function storedForm({ createdBy, matched: _, unstated: _unstated, ...pin }: Pin): Pin {
+export function storedForm({ createdBy, matched: _, requestsLeft: _left, unstated: _unstated, ...pin }: Pin): Pin {
   return createdBy === undefined ? pin : { ...pin, metadata: withAuthor(pin.metadata, createdBy) }
 }
 

@@ -86,6 +86,8 @@ export interface Pin {
    * Absent if it has only a base request, unless the list is of an owner.
    */
   readonly matched?: readonly string[]
+  /** Only in the answer to an unpin: the number of other requests that the caller sees, for which the pin stays. */
+  readonly requestsLeft?: number
   /** Only in an import: the fields that its source does not state. A pin that exists keeps its own values of these. */
   readonly unstated?: readonly PinField[]
 }

@@ -212,10 +212,7 @@ async function removeWithPins(
       for (const one of names) noteLine(`${withDomains(one)} goes offline.`)
       await confirm(`Revoke the token ${name}, and remove its pins (${pins} under ${prefix})?`)
     }
-  } else if (!yes && names.length > 0) {
-    // COMPAT(0.3.0): its scripts need no --yes here, so they get a warning where `name rm` refuses.
-    noteLine(`Warning: this takes ${counted(names.length, 'name')} offline without a confirmation. Add --yes, as for "flotilla name rm".`)
-  }
+  } else if (!yes && names.length > 0) throw invalid(`this takes ${counted(names.length, 'name')} offline: add --yes to do it`)
   using progress = new ProgressLine()
   let last: CustomerRemoval | undefined
   try {

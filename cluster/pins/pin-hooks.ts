@@ -5,6 +5,7 @@
 import type { TokenScope } from '../../src/api/call-options.ts'
 import type { RemovalReason } from '../../src/api/trash.ts'
 import type { ClusterError } from '../../src/errors.ts'
+import type { PinRequest } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Author, Cid, Pin } from '../../src/types.ts'
 import type { Quota } from '../state/tables/tokens.ts'
@@ -66,8 +67,8 @@ export interface TrashHook {
 
 /** Protects the requests that pin the versions of names. */
 export interface VersionHook {
-  /** The edit without the removal of a version that a name serves. @throws ClusterError `refused` */
-  spareServed(before: Pin, edit: Edit, author: Author | undefined): Edit
+  /** @throws ClusterError `refused` if one of these requests pins the version that a name serves */
+  requireNotServed(pin: Pin, removed: readonly PinRequest[]): void
   /** Whether a name still has the version to which a request belongs. */
   readonly isListed: (before: Pin | undefined, request: { readonly cid: Cid; readonly key: string }) => boolean
 }

@@ -49,6 +49,7 @@ import {
   type PinEdit,
   type PrefixOf,
   pinned,
+  requireNoCustomer,
   requireRoom,
   rolledBack,
   shareOf,
@@ -211,8 +212,11 @@ export class Pins {
         if (edit.requests.length === 0 && call.scope === undefined) return before
         const kept = new Set(edit.requests.map(({ key }) => key))
         const gone = requestsOf(before).filter(({ key }) => !kept.has(key))
-        if (call.scope === undefined) return withRequests(before, gone)
-        return { ...withRequests(before, asSeen(gone, call.scope.prefix, this.#parts.isUnder)), pinUpdate: null }
+        // A customer must not learn of the requests of others.
+        const requestsLeft = ownRequests(edit.requests, call.owner === undefined ? call.scope?.prefix : undefined).length
+        const left = requestsLeft > 0 && { requestsLeft }
+        if (call.scope === undefined) return { ...withRequests(before, gone), ...left }
+        return { ...withRequests(before, asSeen(gone, call.scope.prefix, this.#parts.isUnder)), pinUpdate: null, ...left }
       }
       return { operation: this.#removal(before, edit, { reason: 'removed', author: call.author }), before, answer }
     })
@@ -230,8 +234,9 @@ export class Pins {
   }
 
   #unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Edit {
-    const edit = unpinned(cid, before, call)
-    return before ? this.#parts.hooks().versions.spareServed(before, edit, call.author) : edit
+    const edit = unpinned(cid, call, { before, prefixOf: this.#parts.prefixOf })
+    if (before) this.#parts.hooks().versions.requireNotServed(before, edit.removed)
+    return edit
   }
 
   /**
@@ -465,6 +470,7 @@ export class Pins {
       const edit = rolledBack(this.#unredacted.get(rollBackTo) ?? rollBackTo, call, { before, prefixOf })
       return { operation: this.#without({ ...(before as Pin), ...depthOf(edit.mode) }, edit), before } // there is one, or `rolledBack` throws
     }
+    if (call.sparesCustomers && scope === undefined && service?.replaces) await this.#requireNoCustomer(service.replaces)
     const source = pinUpdate ? await this.#source(pinUpdate, call) : undefined
     const defaults = { min: this.#settings.replicationMin, max: this.#settings.replicationMax }
     const wallMs = this.#parts.clock.wallMs()
@@ -481,6 +487,12 @@ export class Pins {
     const addition =
       scope && additionOf({ cid, size, replaces: pinUpdate ?? service?.replaces?.cid, drops: service?.drops }, { ...edit, before })
     return { operation, before, addition }
+  }
+
+  async #requireNoCustomer({ cid, key }: { readonly cid: Cid; readonly key: string }): Promise<void> {
+    const pin = await this.#parts.pinset.get(cid)
+    const request = pin && requestsOf(pin).find(one => one.key === key)
+    if (request) requireNoCustomer(request, this.#parts.prefixOf)
   }
 
   /** The choice of peers that `request` takes over from the version before it. */

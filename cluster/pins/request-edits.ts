@@ -5,10 +5,12 @@
  * A request belongs to the owner of a prefix if its name begins with that prefix. Each owner has one *ordinary* request for a CID, which
  * pinning the CID again replaces, and any number of requests at the pinning service. For callers without a prefix it is the base request.
  */
+import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import type { TokenScope } from '../../src/api/call-options.ts'
 import type { PinCall, UnpinCall } from '../../src/api/core.ts'
 import { underPrefix } from '../../src/api/customers.ts'
+import { allows } from '../../src/api/rights.ts'
 import { ClusterError, invalid, refused } from '../../src/errors.ts'
 import {
   isServiceRequestOf,
@@ -24,6 +26,7 @@ import {
   withoutReserved,
   withRequests
 } from '../../src/pin-requests.ts'
+import { counted } from '../../src/text/counted.ts'
 import { lastMs } from '../../src/text/time.ts'
 import type { Cid, Pin, PinMode } from '../../src/types.ts'
 import { type Factors, factorsOf } from '../placement/replication.ts'
@@ -141,17 +144,46 @@ export function rolledBack(
   return { requests: replaced ? [...others, { ...replaced, ...storedFieldsOf(failed) }] : others, removed: [], mode }
 }
 
-/** Removes one request if the call names it, and else all that the caller sees. @throws ClusterError `not_pinned`, `conflict`, `refused` */
-export function unpinned(cid: Cid, before: Pin | undefined, call: UnpinCall): Edit {
+/**
+ * Removes the request that a pin of the same caller would make, unless the call names a request or an owner, or asks for all.
+ * @throws ClusterError `not_pinned`, `conflict`, `refused`, `unauthorized`
+ */
+export function unpinned(cid: Cid, call: UnpinCall, { before, prefixOf }: Pick<PinContext, 'before' | 'prefixOf'>): Edit {
+  const { scope, isAll, may = 'administer' } = call
+  if (isAll && scope === undefined && !allows(may, 'administer'))
+    throw new ClusterError({ code: 'unauthorized', isKnown: true }, 'removing the requests of all owners needs the right to administer')
   const present = before === undefined ? [] : requestsOf(before)
-  const own = ownRequests(present, call.scope?.prefix)
-  const isOne = call.request !== undefined || call.isRollback
-  // An operator who names an owner uses the ids that operators see.
-  const request = isOne ? select(own, call.owner === undefined ? call : { request: call.request }, cid) : undefined
-  const gone = isOne ? (request ? [request] : []) : own
-  if (gone.length === 0) throw notPinned(cid)
-  requireUnchanged(cid, { before, request, count: present.length }, call)
+  const seen = ownRequests(present, scope?.prefix)
+  const gone = removedAmong(seen, call, { cid, prefixOf })
+  if (gone.length === 0) throw seen.length === 0 || call.isRollback ? notPinned(cid) : keptByOthers(cid, seen)
+  if (call.sparesCustomers && scope === undefined) for (const request of gone) requireNoCustomer(request, prefixOf)
+  requireUnchanged(cid, { before, request: gone.length === 1 && !isAll ? gone[0] : undefined, count: present.length }, call)
   return { requests: gone === present ? [] : present.filter(one => !gone.includes(one)), removed: call.isRollback ? [] : gone }
+}
+
+function removedAmong(
+  seen: readonly PinRequest[],
+  { request, isRollback, isAll, owner, scope }: UnpinCall,
+  { cid, prefixOf }: Pick<PinContext, 'cid' | 'prefixOf'>
+): readonly PinRequest[] {
+  assert(owner === undefined || scope !== undefined, 'a call that names an owner has its scope')
+  // An operator who names an owner uses the ids that operators see.
+  if (request !== undefined || isRollback) return [select(seen, owner === undefined ? { request, scope } : { request }, cid) ?? []].flat()
+  return isAll || owner !== undefined ? seen : ordinariesOf(prefixOf(scope?.prefix ?? ''), seen, { scope, prefixOf })
+}
+
+/** The fault is that of a repeated unpin, because the caller has no request, whoever else has one. */
+function keptByOthers(cid: Cid, requests: readonly PinRequest[]): ClusterError {
+  const advice = `"flotilla pin requests ${cid}" lists them, and "flotilla pin rm" removes them with --request, --owner or --all`
+  const text = `nothing was removed: the pin has only ${counted(requests.length, 'request')} of customers, names or the pinning service`
+  return new ClusterError({ code: 'not_pinned', cid }, `${text}. ${advice}`)
+}
+
+/** @throws ClusterError `refused` */
+export function requireNoCustomer({ name }: PinRequest, prefixOf: PrefixOf): void {
+  const prefix = prefixOf(name)
+  if (prefix !== undefined)
+    throw refused(`this request belongs to the customer with the prefix ${prefix}: use its token, or "flotilla pin rm --owner"`)
 }
 
 export function expired(pin: Pin, nowMs: number): Edit {
@@ -262,6 +294,16 @@ function ordinaryOf(own: readonly PinRequest[]): PinRequest | undefined {
   return own.find(({ key }) => key === '') ?? own.filter(isOrdinary).toSorted((one, other) => other.created - one.created)[0]
 }
 
+/** The ordinary requests of the owner with this prefix, or else of the callers without one. A longer prefix is another owner's. */
+function ordinariesOf(
+  owner: string | undefined,
+  seen: readonly PinRequest[],
+  { scope, prefixOf }: Pick<PinCall, 'scope'> & Pick<PinContext, 'prefixOf'>
+): readonly PinRequest[] {
+  const isOperator = owner === undefined && scope === undefined
+  return seen.filter(one => prefixOf(one.name) === owner && (isOperator ? one.key === '' : isOrdinary(one)))
+}
+
 function isOrdinary({ key, isPlain }: PinRequest): boolean {
   return key === '' || isPlain === true
 }
@@ -297,9 +339,7 @@ function targetOf(
   }
   const isByName = request === undefined && present.length > 0
   const owner = isByName ? prefixOf(underPrefix(scope?.prefix ?? '', name || (source?.name ?? ''))) : undefined
-  const old = isByName
-    ? ordinaryOf(own.filter(one => prefixOf(one.name) === owner && (owner !== undefined || scope !== undefined || one.key === '')))
-    : select(own, { scope, request }, cid)
+  const old = isByName ? ordinaryOf(ordinariesOf(owner, own, { scope, prefixOf })) : select(own, { scope, request }, cid)
   if (old !== undefined) return replacing(old, storedFieldsOf(old))
   const base = present.find(({ key }) => key === '')
   if (scope !== undefined || (owner !== undefined && base !== undefined)) return replacing(undefined, { key: newKey(), isPlain: true })

@@ -2,8 +2,8 @@
 import { randomBytes } from 'node:crypto'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import type { PinCall, ServiceRequest } from '../../src/api/core.ts'
-import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
-import { isServiceRequestOf, type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
+import { ClusterError, ignoreNotPinned, refused } from '../../src/errors.ts'
+import { isServiceRequestOf, isStaged, isVersion, type PinRequest, type Requested, requestId, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -84,12 +84,14 @@ export class Ledger {
   /** @throws ClusterError as {@link find} */
   async remove(id: string, owner: RequestOwner): Promise<void> {
     const { pin, request } = await this.#findOwn(id, owner)
-    await this.#api.unpin(pin.cid, { request: requestId(request) })
+    await this.#api.unpin(pin.cid, { request: requestId(request), sparesCustomers: true })
   }
 
   /** Finds a request that the user may remove. */
   async #findOwn(id: string, owner: RequestOwner): Promise<Requested> {
     const found = await this.find(id, owner)
+    if (isVersion(found.request) || isStaged(found.request))
+      throw refused(`this request belongs to the name ${found.request.name}: deploy another version, or "flotilla name rm" it`)
     if (owner.isAlone || found.request.key !== '') return found
     throw new ClusterError(
       { code: 'unauthorized' },
@@ -104,7 +106,7 @@ export class Ledger {
   ): Promise<Requested> {
     const key = randomBytes(8).toString('hex')
     const call = { ...like, name, origins, metadata: meta, timestamp: this.#times.next(), service: { key, user, replaces } }
-    const pin = await this.#api.pin(cid, call)
+    const pin = await this.#api.pin(cid, { ...call, sparesCustomers: true })
     return { pin, request: requestsOf(pin).find(request => request.key === key) as PinRequest } // just added
   }
 

@@ -1,4 +1,5 @@
 /** Pin requests as their owners and operators see them, and the trash, which keeps removed requests. Times are Unix milliseconds. */
+import { invalid } from '../errors.ts'
 import type { Author, Cid, OwnedRequest } from '../types.ts'
 import type { OfOwner, ReadOptions, Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
@@ -81,10 +82,11 @@ export interface TrashApi {
   restoreTrash(options?: RestoreOptions & OfOwner & Signed): AsyncIterable<RestoreOutcome>
 
   /**
-   * Purges requests from the trash for good, and ends the hold on their content. Yields the number so far; the last item is the total.
+   * Purges requests from the trash for good, and ends the hold on their content. It needs a filter or `isAll`. Yields the number so
+   * far; the last item is the total.
    * @throws ClusterError `invalid`, `no_leader`, `not_ready`
    */
-  emptyTrash(options?: TrashFilter & OfOwner & Signed): AsyncIterable<number>
+  emptyTrash(options?: TrashFilter & WholeTrash & OfOwner & Signed): AsyncIterable<number>
 }
 
 // ---- JSON ----
@@ -166,6 +168,11 @@ component(restoreJson, 'RestoreSelection', 'A filter, or `all`.', {
 
 export function hasFilter(options: TrashFilter & Owned): boolean {
   return Object.keys(trashFilterJson.write(options)).length > 0
+}
+
+/** A missing filter mostly comes from an unset variable. @throws ClusterError `invalid` */
+export function requireSelection(options: TrashFilter & Owned & WholeTrash): void {
+  if (Boolean(options.isAll) === hasFilter(options)) throw invalid('to empty the trash, give either a filter or isAll')
 }
 
 // ---- calls ----

@@ -80,7 +80,7 @@ suite('programs of the guide', () => {
       await customer.pin(cid, { name: 'greeting' })
       await customer.unpin(cid)
       assert.equal(await run('Undo an unpin, with a token', { FLOTILLA_TOKEN: token }), 'site/greeting restored present')
-      await operator.unpin(cid)
+      await operator.unpin(cid, { owner: 'site' })
       await operator.removeToken('site')
     })
   }

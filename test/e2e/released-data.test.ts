@@ -190,7 +190,7 @@ describe('a full-stop upgrade', { concurrency: true }, () => {
       assert.equal((await world.peer(2).client.requests(crowded)).length, 1_000)
       const fields = await world.fields(0)
       assert.deepEqual([...oldFields.difference(fields)], [])
-      await client.unpin(shared)
+      await client.unpin(shared, { isAll: true })
       await collect(client.importPins(streamOf(oldExport.filter(({ cid }) => cid === shared))))
       await requireOwners(0)
 
@@ -216,7 +216,7 @@ describe('a full-stop upgrade', { concurrency: true }, () => {
 
       // The upgrade notes say that there is no way back.
       await world.peer(2).process.stop()
-      await client.unpin(expiring)
+      await client.unpin(expiring, { isAll: true })
       const { process: returned } = await world.launch(2, 'old', {})
       await returned.says('upgrade this peer')
       if (engine === 'raft') await until('the old peer stops', () => !returned.isRunning, timeoutMs)

@@ -265,7 +265,7 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     )
     const { problems } = await operator().overview()
     assert.doesNotMatch(problems.join(), /trash restore/)
-    await operator().unpin(cids.folder)
+    await operator().unpin(cids.folder, { isAll: true })
   })
 
   for (const [kind, query] of [

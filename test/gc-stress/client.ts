@@ -27,6 +27,8 @@ export interface Pin {
   readonly debt: Debt | undefined
   /** At the pinning service. */
   readonly requestId: string | undefined
+  /** A restore brings back the requests of all owners. */
+  readonly isRestored?: boolean
 }
 
 /** A folder in MFS. One step at a time uses it. */
@@ -126,7 +128,7 @@ export class Client {
       const answer = await this.record(root, call)
       const { requestId, isPresent } = typeof answer === 'string' ? {} : answer
       const debt = isPresent || needed.wereOwed() ? ledger.begin({ reason: isPresent ? 'restored' : 'pinned', root, parts }) : undefined
-      pin = { root, isCustomers: this.isCustomer, debt, requestId }
+      pin = { root, isCustomers: this.isCustomer, debt, requestId, isRestored: isPresent !== undefined }
       changing.delete(root)
     } finally {
       pins.set(root, pin)

@@ -10,11 +10,11 @@ export const pinSteps: readonly Step[] = [
   pinStep('pin/add', (client, { cid }) => client.ipfs(`pin/add?arg=${cid}`, cid)),
   pinStep('pin/add without waiting', (client, { cid }) => client.ipfs(`pin/add?arg=${cid}&flotilla-wait=committed`, cid)),
   pinStep('remote pin', (client, root) => request(client, 'pins', root)),
-  updateStep('pin/update', true, (client, old, { cid }) => client.ipfs(`pin/update?arg=${old.root.cid}&arg=${cid}`, cid)),
+  updateStep('pin/update', true, (client, old, { cid }) => client.ipfs(`pin/update?arg=${old.root.cid}&arg=${cid}`, cid), isOrdinary),
   updateStep('REST pin-update', false, (client, old, { cid }) => client.rest('POST', `pins/${cid}?pin-update=${old.root.cid}`, cid)),
   updateStep('remote replace', true, (client, old, root) => request(client, `pins/${old.requestId}`, root), hasRequest),
-  removalStep('REST unpin', (client, { root }) => client.rest('DELETE', `pins/${root.cid}`)),
-  removalStep('pin/rm', (client, { root }) => client.ipfs(`pin/rm?arg=${root.cid}`, root.cid)),
+  removalStep('REST unpin', (client, { root }) => client.rest('DELETE', `pins/${root.cid}?all=true`)),
+  removalStep('pin/rm', (client, { root }) => client.ipfs(`pin/rm?arg=${root.cid}`, root.cid), isOrdinary),
   removalStep('remote unpin', (client, { requestId }) => client.service('DELETE', `pins/${requestId}`), hasRequest),
   { name: 'trash restore', family: 'restore', isForCustomers: false, run: restore }
 ]
@@ -25,7 +25,7 @@ export async function removeUnowed(client: Client): Promise<boolean> {
   const pin = pins.values().find(({ debt }) => debt === undefined || !ledger.debts.has(debt))
   if (pin === undefined) return false
   Object.assign(client, { step: 'cleanup', isCustomer: false })
-  await client.unpin(pin, () => client.rest('DELETE', `pins/${pin.root.cid}`)).catch(ignoreCallError)
+  await client.unpin(pin, () => client.rest('DELETE', `pins/${pin.root.cid}?all=true`)).catch(ignoreCallError)
   return true
 }
 
@@ -120,6 +120,11 @@ async function request(client: Client, path: string, { cid, name }: Content): Re
 
 function hasRequest({ requestId }: Pin): boolean {
   return requestId !== undefined
+}
+
+/** Whether a plain unpin of its owner removes it. */
+function isOrdinary(pin: Pin): boolean {
+  return !hasRequest(pin) && !pin.isRestored
 }
 
 function holders({ world, random }: Client): string {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import type { SavedPage } from '../../src/api/backup.ts'
 import type { Name } from '../../src/api/names.ts'
-import type { RestoreOptions, TrashFilter } from '../../src/api/trash.ts'
+import { hasFilter, type RestoreOptions, type TrashFilter } from '../../src/api/trash.ts'
 import type { Pin, WishedChange } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
 import { peerNumbers } from './cluster.ts'
@@ -83,6 +83,7 @@ export const operations = {
   serviceReplace: [4, serviceReplace],
   edit: [3, edit],
   unpin: [6, unpin],
+  unpinAll: [2, unpinAll],
   unpinRequest: [3, unpinRequest],
   unpinOwner: [2, unpinOwner],
   batch: [4, batch],
@@ -119,7 +120,7 @@ export const openings: readonly (readonly Operation[])[] = [
   // A removed name keeps its key and its numbers, but no domain.
   [setTo('A', domains[0]), setTo('B'), onSite((context, call) => keepStep(context, { ...call, keep: 1 })), onSite(removalStep), setTo('B')],
   // There is no way back to an unpinned version, and the current content makes no new one.
-  [setTo('A'), setTo('B'), context => unpinStep({ ...context, who: 'ann' }, 'A', 'rest'), onSite(rollBackStep), setTo('B')]
+  [setTo('A'), setTo('B'), context => unpinAllStep({ ...context, who: 'ann' }, 'A'), onSite(rollBackStep), setTo('B')]
 ]
 
 // ---- pinning ----
@@ -218,7 +219,7 @@ function proxyUpdate(context: Context): Step | undefined {
       const outcome = rolledBackIfBroken(model, file, () =>
         model.pin(who, file, {}, { kept: source, replaced: isMove ? source : undefined })
       )
-      return outcome === 'ok' && isMove && !isVersion(source) ? model.remove([source], { who, port: 'proxy' }) : outcome
+      return outcome === 'ok' && isMove && model.ordinary(who, source.file) ? model.unpin(source.file, { who, port: 'proxy' }) : outcome
     },
     isEventual: file === broken
   }
@@ -233,6 +234,7 @@ function serviceReplace(context: Context): Step | undefined {
     text: `replaces ${describe(old)} by ${file} at 9097 ${show({ name, meta })}`,
     run: async () => outcomeOf(world.pinning(who, 'POST', await servicePath(world, who, old), { cid: cidOf(file), name, meta })),
     apply() {
+      if (isVersion(old)) return 'refused'
       const outcome = model.pin(who, file, { name, meta }, { kept: { copies: old.copies }, replaced: old, isService: true })
       return outcome === 'ok' && file !== old.file ? model.remove([old], { who, port: 'pinning' }) : outcome
     }
@@ -270,7 +272,21 @@ function unpinStep({ world, model, who }: Context, file: File, port: 'rest' | 'p
     text: `unpins ${file} at ${port === 'rest' ? 9094 : 9095}`,
     run: () =>
       outcomeOf(port === 'rest' ? world.rest(who, client => client.unpin(cidOf(file))) : world.proxy(who, `pin/rm?arg=${cidOf(file)}`)),
-    apply: () => model.remove(model.seenBy(who, file), { who, port })
+    apply: () => model.unpin(file, { who, port })
+  }
+}
+
+function unpinAll(context: Context): Step {
+  const { model, random, who } = context
+  return unpinAllStep(context, random.any(model.seenBy(who))?.file ?? random.pick(files))
+}
+
+function unpinAllStep({ world, model, who }: Context, file: File): Step {
+  return {
+    who,
+    text: `unpins ${file} with all requests`,
+    run: () => outcomeOf(world.rest(who, client => client.unpin(cidOf(file), { isAll: true }))),
+    apply: () => model.remove(model.seenBy(who, file), { who, port: 'rest' })
   }
 }
 
@@ -300,7 +316,10 @@ function unpinOwner({ world, model, random, who: drawn }: Context): Step | undef
     who,
     text: `unpins ${file} for the owner ${owner}`,
     run: () => outcomeOf(world.rest(who, client => client.unpin(cidOf(file), { owner }))),
-    apply: () => (who === operator || who === owner ? model.remove(model.seenBy(owner, file), { who, port: 'rest' }) : 'unauthorized')
+    apply() {
+      if (who === operator) return model.remove(model.seenBy(owner, file), { who, port: 'rest' })
+      return who === owner ? model.unpin(file, { who, port: 'rest' }) : 'unauthorized'
+    }
   }
 }
 
@@ -340,7 +359,7 @@ function sent({ world, model, memory }: Context, batch: Batch): Step {
       const made = earlier?.done ?? done
       const outcomes = changes.map(({ file, options }, at) => {
         if (made.has(at)) return 'repeated'
-        const outcome = options ? model.pin(who, file, options) : model.remove(model.seenBy(who, file), { who, port: 'rest' })
+        const outcome = options ? model.pin(who, file, options) : model.unpin(file, { who, port: 'rest' })
         if (outcome === 'ok') made.add(at)
         return outcome
       })
@@ -397,7 +416,7 @@ function emptyTrash(context: Context): Step | undefined {
     who,
     text: `empties the trash: ${text}`,
     async run() {
-      const counts = world.list(who, client => client.emptyTrash(filter))
+      const counts = world.list(who, client => client.emptyTrash(filter && hasFilter(filter) ? filter : { isAll: true }))
       const outcome = await outcomeOf(counts)
       return outcome === 'ok' ? (await counts).at(-1) : outcome
     },

@@ -172,10 +172,15 @@ export class Reference {
     return sizes[file] <= (this.limits[who].bytesMax ?? Infinity) - this.usage(who).bytes + largest
   }
 
-  /** A current version stays, unless it is taken down. Only the IPFS proxy removes the other requests then. */
-  remove(asked: readonly Request[], by: Remover | null): Outcome {
-    const gone = asked.filter(({ slot }) => !by?.port || !this.sites.values().some(({ current }) => current?.slot === slot))
-    if (gone.length < asked.length && (by?.port !== 'proxy' || gone.length === 0)) return 'refused'
+  /** A plain unpin removes only the caller's ordinary request. */
+  unpin(file: File, by: Remover): Outcome {
+    return this.remove([this.ordinary(by.who, file) ?? []].flat(), by)
+  }
+
+  /** A current version stays, unless it is taken down. The pinning service removes no version, and nothing of another owner. */
+  remove(gone: readonly Request[], by: Remover | null): Outcome {
+    if (by?.port && gone.some(({ slot }) => this.sites.values().some(({ current }) => current?.slot === slot))) return 'refused'
+    if (by?.port === 'pinning' && gone.some(({ slot, owner }) => slot < 0 || owner !== by.who)) return 'refused'
     this.requests = this.requests.filter(one => !gone.includes(one))
     this.trash = [...gone.map(request => ({ request, by, hour: this.hour })), ...this.trash]
     return gone.length === 0 ? 'not_pinned' : 'ok'

@@ -201,7 +201,9 @@ function published({ published, requests }: Reference): readonly Request[] {
   if (published === null) return []
   const { prefix = '', metadata = {} } = published
   return requests.filter(
-    ({ name, meta }) => name.startsWith(prefix) && Object.entries(metadata).every(([key, value]) => meta[key] === value)
+    ({ name, meta, owner }) =>
+      (prefix === '' ? owner === operator : name.startsWith(prefix)) &&
+      Object.entries(metadata).every(([key, value]) => meta[key] === value)
   )
 }
 

@@ -23,7 +23,7 @@ import {
 
 /** The proxy and the pinning service have no codes for these. */
 const reasons = {
-  refused: /allows|was taken down|current version|belongs to a name/,
+  refused: /allows|was taken down|current version|belongs to (a|the) (name|customer)/,
   not_pinned: /not pinned|not recursively pinned|there is no request/,
   exists: /already/,
   failed: /this file is broken/
@@ -63,8 +63,8 @@ export class World implements AsyncDisposable {
     for (const { label } of await Array.fromAsync(peer.names({ withRemoved: true }))) await peer.removeName(label, { forgetsKey: true })
     for (const { cid } of await Array.fromAsync(peer.denyRules())) await peer.removeDenyRule(cid)
     await cluster.restoreContent(files)
-    for (const { cid } of await Array.fromAsync(peer.allocations())) await peer.unpin(cid)
-    await Array.fromAsync(peer.emptyTrash())
+    for (const { cid } of await Array.fromAsync(peer.allocations())) await peer.unpin(cid, { isAll: true })
+    await Array.fromAsync(peer.emptyTrash({ isAll: true }))
     for (const { name } of await peer.tokens()) if (name !== 'timer') await peer.removeToken(name)
     await peer.reportBackup(completeBackup)
     world.secrets.set(operator, (await peer.addToken(operator, { may: 'administer' })).token.reveal())

@@ -72,7 +72,7 @@ export class Clients {
 
   async emptyTrash(): Promise<void> {
     this.#world.note('call: empty the whole trash')
-    await this.untilDone(peer => Array.fromAsync(peer.emptyTrash()))
+    await this.untilDone(peer => Array.fromAsync(peer.emptyTrash({ isAll: true })))
   }
 
   /** A copy that the list of statuses does not show as pinned. `null` if there is none. */
@@ -178,7 +178,7 @@ export class Clients {
         check(outcome)
     },
     'empty trash': ({ peer, content: { cid }, random, signal }) =>
-      Array.fromAsync(peer.emptyTrash({ cids: random.chance(0.6) ? [cid] : undefined, signal })),
+      Array.fromAsync(peer.emptyTrash({ ...(random.chance(0.6) ? { cids: [cid] } : { isAll: true }), signal })),
     drain: ({ peer, target, random, signal }) => peer.setDuty(target.id, random.pick(['drained', 'cordoned', 'full', 'full']), { signal }),
     'remove peer': async ({ peer, target: member, random, signal }) => {
       const { kubos, invariants } = this.#world

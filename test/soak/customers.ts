@@ -209,7 +209,7 @@ export class Customers {
   ] as const
 
   readonly #unpins = [
-    named('REST unpin', ({ client }, { content }, signal) => client.unpin(content.cid, { signal })),
+    named('REST unpin', ({ client }, { content }, signal) => client.unpin(content.cid, { isAll: true, signal })),
     named('ipfs pin rm', async (customer, { content }, signal) =>
       requireCid(content.cid, String((await this.#send(customer, 'ipfs', `/api/v0/pin/rm?arg=${content.cid}`, { signal })).Pins))
     )

@@ -34,7 +34,7 @@ export function sharedSubject(open: () => Promise<Subject>): () => Promise<Subje
     opened ??= open()
     const { api, nextCid } = await opened
     const empty = async () => {
-      for (const { cid } of await collect(api.allocations())) await api.unpin(cid)
+      for (const { cid } of await collect(api.allocations())) await api.unpin(cid, { isAll: true })
       for (const { id, state } of await api.invitations()) if (state === 'open') await api.revokeInvitation(id)
     }
     return { api, nextCid, [Symbol.asyncDispose]: empty }

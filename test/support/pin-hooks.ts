@@ -13,7 +13,7 @@ export function pinHooks(given: Partial<PinHooks> = {}): () => PinHooks {
       repeated: async () => {}
     },
     trash: { removalOf: () => undefined, onUntrashed() {} },
-    versions: { spareServed: (_, edit) => edit, isListed: () => true },
+    versions: { requireNotServed: () => {}, isListed: () => true },
     ...given
   }
   return () => hooks

@@ -22,7 +22,11 @@ export const pinEditCommand = command({
     withPinOptions(
       parser
         .positional('cid', { type: 'string', array: true, describe: 'CID of the pin, or several; - reads a list from stdin' })
-        .option('request', { type: 'string', nargs: 1, describe: 'Id of the request, from "pin requests"; needed if one CID has several' })
+        .option('request', {
+          type: 'string',
+          nargs: 1,
+          describe: 'Id of the request, from "pin requests"; needed unless yours is the only one'
+        })
     )
       .option('permanent', { type: 'boolean', describe: 'Remove the expiry' })
       .conflicts('permanent', 'expire-in')
@@ -69,6 +73,9 @@ export const pinEditCommand = command({
 
 async function onlyRequest(client: FlotillaClient, cid: Cid): Promise<string> {
   const [first, ...others] = await withUnpinnedHint(client, client.requests(cid))
-  if (first !== undefined && others.length === 0) return first.id
-  throw refused(`the pin has ${others.length + 1} requests, so choose one by --request: "flotilla pin requests ${cid}" lists them`)
+  // An edit can make a request expire, so that of a customer or of the pinning service has to be named.
+  if (first?.id === 'base' && others.length === 0) return first.id
+  throw refused(
+    `the pin has ${others.length > 0 ? `${others.length + 1} requests` : 'no request of yours'}, so choose one by --request: "flotilla pin requests ${cid}" lists them`
+  )
 }

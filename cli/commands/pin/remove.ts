@@ -1,69 +1,60 @@
-/** `flotilla pin rm`: removes pins or single requests. It first says whose requests these are, and afterwards how to undo it. */
+/** `flotilla pin rm`: removes the caller's requests, or those that it names, and says how to undo it. */
 
+import type { UnpinCall } from '../../../src/api/core.ts'
 import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
 import { type ListOptions, listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { requestsOf, storedForm, withRequests } from '../../../src/pin-requests.ts'
-import { batches } from '../../../src/runtime/batches.ts'
-import { isPath, tryCid } from '../../../src/text/codec.ts'
+import { tryCid } from '../../../src/text/codec.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
-import type { Cid, IpfsPath, OwnedRequest, Pin } from '../../../src/types.ts'
+import type { Cid, IpfsPath, Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
-import { canAsk, confirm, yesOption } from '../../confirm.ts'
+import { yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
-import { callsMax, forEachItem, type InputItems, inputItems } from '../../input-items.ts'
-import { formatUtc, noteLine, ProgressLine, printJson, printLine, shellWord } from '../../output.ts'
-import { ownerCount, requestsIn } from './requests.ts'
+import { callsMax, forEachItem, inputItems } from '../../input-items.ts'
+import { formatUtc, noteLine, printJson, printLine, shellWord } from '../../output.ts'
+import { requestsIn } from './requests.ts'
 import { manualPinHint, withUnpinnedHint } from './unpinned-hints.ts'
 
 interface Removal {
   readonly target: Cid | IpfsPath
-  /** The ids of the requests that a list has shown. Absent: all requests. */
+  /** The ids of the requests that a list has shown. Absent: those that the options select. */
   readonly matched?: readonly string[] | undefined
 }
 
 export const pinRemoveCommand = command({
   command: ['rm <targets..>', 'remove <targets..>'],
-  describe: 'Unpin CIDs from the cluster, for all owners or for one',
+  describe: 'Remove your requests for CIDs; a pin goes with its last request',
   builder: parser =>
     parser
       .positional('targets', { type: 'string', array: true, demandOption: true, describe: 'CIDs or paths; - reads a list from stdin' })
       .option('owner', { type: 'string', nargs: 1, describe: 'Remove only the requests under the prefix of this token' })
       .option('request', { type: 'string', nargs: 1, describe: 'Remove only the request with this id, from "pin requests"' })
+      .option('all', { type: 'boolean', describe: 'Also remove the requests of customers, names and the pinning service' })
       .conflicts('owner', 'request')
-      .option('yes', {
-        ...yesOption,
-        describe: "Do not ask before removing other owners' requests"
-      })
+      .conflicts('all', ['owner', 'request'])
+      // COMPAT(0.8.0): it asked before it removed the requests of others.
+      .option('yes', { ...yesOption, hidden: true })
       .example('$0 pin rm --owner alice bafybei…', 'the CID stays pinned if others want it')
       .example('$0 pin ls --name-prefix b/ --json | $0 pin rm -', 'removes only the listed requests')
       .epilogue('"flotilla trash restore" undoes a removal.'),
-  async handler({ owner, request, ...options }) {
+  async handler({ owner, request, all: isAll, ...options }) {
     // An empty value mostly comes from an unset variable in a script.
     if (owner === '' || request === '')
-      throw invalid(`--${owner === '' ? 'owner' : 'request'} is empty: leave it out to unpin for all owners`)
+      throw invalid(`--${owner === '' ? 'owner' : 'request'} is empty: leave it out to remove your own request`)
     await using input = await inputItems<Removal>(options.targets, { parseArgument: removalOf, parseList: removalsInFile })
     await using client = connect(options)
-    const isChosen = (owner ?? request) !== undefined
-    const warning = isChosen ? undefined : await warningBefore(client, input)
-    if (warning !== undefined) {
-      noteLine(warning)
-      // A script that was started from a terminal often has only its output redirected.
-      if (!options.yes && process.stdout.isTTY && canAsk(input)) await confirm('Remove them?', input)
-    }
     const removed = new RemovedPins()
-    const throughPaths = new AffectedOwners()
     try {
       await forEachItem(input, {
         async call({ target, matched }) {
-          const ids = request === undefined ? matched : [request]
-          const pin = await withUnpinnedHint(client, unpin(client, target, { ids, owner, removed }), input)
-          if (isPath(target)) throughPaths.add(requestsIn(pin))
-          return { pin, isPartial: (ids ?? owner) !== undefined, hint: await manualPinHint(client, pin.cid, input) }
+          const ids = request !== undefined ? [request] : isAll ? undefined : matched
+          const pin = await withUnpinnedHint(client, unpin(client, target, { ids, owner, isAll, removed }), input)
+          return { pin, isPartial: (ids ?? owner ?? pin.requestsLeft) !== undefined, hint: await manualPinHint(client, pin.cid, input) }
         },
         show({ pin, isPartial, hint }) {
           if (options.json) printJson(pinToJson(pin))
@@ -74,17 +65,15 @@ export const pinRemoveCommand = command({
         json: options.json
       })
     } finally {
-      // Only the peer resolves a path, so its owners are not known before.
-      const late = await describeAffected(client, throughPaths).catch(() => undefined)
-      if (late !== undefined) noteLine(`This has removed ${late}.`)
-      if ((warning ?? late) !== undefined || process.stderr.isTTY) for (const line of await removed.undoLines(client)) noteLine(line)
+      if (isAll || process.stderr.isTTY) for (const line of await removed.undoLines(client)) noteLine(line)
     }
   }
 })
 
 /** It does not say "unpinned", because other requests may keep the CID pinned. */
 function removedRequests(pin: Pin): string {
-  return `${counted(requestsIn(pin).length, 'request')} removed${pin.name && `  ${pin.name}`}`
+  const left = pin.requestsLeft ? `, still pinned for ${counted(pin.requestsLeft, 'other')}` : ''
+  return `${counted(requestsIn(pin).length, 'request')} removed${left}${pin.name && `  ${pin.name}`}`
 }
 
 function removalOf(argument: string): Removal {
@@ -100,90 +89,22 @@ async function* removalsInFile(bytes: AsyncIterable<Uint8Array>, options?: ListO
 async function unpin(
   client: FlotillaClient,
   target: Cid | IpfsPath,
-  { ids, owner, removed }: { readonly ids: Removal['matched']; readonly owner: string | undefined; readonly removed: RemovedPins }
+  { ids, removed, ...selection }: { readonly ids: Removal['matched']; readonly removed: RemovedPins } & Pick<UnpinCall, 'owner' | 'isAll'>
 ): Promise<Pin> {
   const pins: Pin[] = []
   let missing: unknown = invalid('the list names none of its requests')
   for (const request of ids ?? [undefined]) {
     try {
-      pins.push(removed.add(await client.unpin(target, { request, owner })))
+      pins.push(removed.add(await client.unpin(target, { request, ...selection })))
     } catch (error) {
       // A list can be given again after an interruption, so the other requests are still removed.
       if (!isFault(error, 'not_pinned')) throw error
       missing = error
     }
   }
-  const [first, second] = pins
-  if (first === undefined) throw missing
-  return second === undefined ? first : withRequests(first, pins.map(storedForm).flatMap(requestsOf))
-}
-
-/** Counts the requests of customers, and those for CIDs that several owners want. */
-class AffectedOwners {
-  readonly counts = new Map<string, number>()
-
-  /** @param requests all that are removed of one pin */
-  add(requests: readonly OwnedRequest[]): void {
-    const isShared = ownerCount(requests) > 1
-    for (const { id, owner, createdBy } of requests) {
-      // The base request is an operator's, unless its name is under the prefix of another token.
-      const isCustomers = owner !== '' && (id !== 'base' || owner !== createdBy)
-      if (isShared || isCustomers) this.counts.set(owner, (this.counts.get(owner) ?? 0) + 1)
-    }
-  }
-}
-
-async function warningBefore(client: FlotillaClient, input: InputItems<Removal>): Promise<string | undefined> {
-  try {
-    const affected = await affectedBy(client, input)
-    const requests = await describeAffected(client, affected)
-    return requests && `This removes ${requests}.${affected.counts.size > 1 ? ' With --owner or --request, the others keep theirs.' : ''}`
-  } catch (error) {
-    // A reverse proxy may pass removals and not this lookup. If the peer does not answer at all, that is the error.
-    if (!(error instanceof ClusterError)) throw error
-    await client.version()
-    return `This may remove requests of other owners, who could not be looked up: ${error.message}`
-  }
-}
-
-/** CIDs that are looked up at a time. */
-const lookupMax = 400
-
-async function affectedBy(client: FlotillaClient, { items, count }: InputItems<Removal>): Promise<AffectedOwners> {
-  const affected = new AffectedOwners()
-  using progress = new ProgressLine()
-  let done = 0
-  for await (const batch of batches(items, lookupMax)) {
-    const byCid = new Map<Cid, Removal['matched']>()
-    for (const { target, matched } of batch) {
-      if (isPath(target)) continue
-      const earlier = byCid.has(target) ? byCid.get(target) : []
-      byCid.set(target, matched && earlier && [...earlier, ...matched])
-    }
-    for (const [cid, requests] of Map.groupBy(await Array.fromAsync(client.requestsFor([...byCid.keys()])), ({ cid }) => cid))
-      affected.add(requests.filter(({ id }) => byCid.get(cid)?.includes(id) ?? true))
-    done += batch.length
-    if (done < count) progress.show(`looking up the owners: ${done} of ${count}`)
-  }
-  return affected
-}
-
-const namedOwnersMax = 10
-
-/** `3 requests of 2 owners: alice (2), bob (1)`; `undefined` if the caller removes only its own. */
-async function describeAffected(client: FlotillaClient, { counts }: AffectedOwners): Promise<string | undefined> {
-  if (counts.size === 0) return undefined
-  const { name, prefix } = await client.caller()
-  if (prefix !== '' || (counts.size === 1 && counts.has(name))) return undefined
-  const owners = [...counts].sort(([, one], [, other]) => other - one)
-  const requests = counted(
-    counts.values().reduce((sum, count) => sum + count),
-    'request'
-  )
-  if (owners.length === 1) return `${requests} of ${owners[0]?.[0]}`
-  const named = owners.slice(0, namedOwnersMax).map(([owner, count]) => `${owner || 'callers without a login'} (${count})`)
-  const more = owners.length > namedOwnersMax ? ` and ${owners.length - namedOwnersMax} more` : ''
-  return `${requests} of ${owners.length} owners: ${named.join(', ')}${more}`
+  const last = pins.at(-1)
+  if (last === undefined) throw missing
+  return pins.length === 1 ? last : withRequests(last, pins.map(storedForm).flatMap(requestsOf))
 }
 
 /** Remembers the first removals, by which the trash tells when the command began on the clock of the cluster. */
@@ -228,6 +149,6 @@ class RemovedPins {
 
 export function fateOfContent({ heldUntil }: Pick<TrashedRequest, 'heldUntil'>): string {
   return heldUntil === null
-    ? 'Content that nobody else wants is deleted by the next garbage collection of the Kubos.'
+    ? 'Automatic garbage collections keep the content for a day while there is room. "flotilla ipfs gc" deletes it at once.'
     : `The Kubos keep the content until ${formatUtc(heldUntil)}.`
 }

@@ -77,7 +77,7 @@ const emptyCommand = command({
     for await (const filter of selection.filters) {
       const before = purged
       for await (const count of client.emptyTrash(
-        selection.isAll && until === undefined ? {} : { ...filter, until: until ?? filter.until }
+        selection.isAll && until === undefined ? { isAll: true } : { ...filter, until: until ?? filter.until }
       )) {
         purged = before + count
         progress.show(`${purged} purged`)

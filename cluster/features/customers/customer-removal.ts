@@ -102,7 +102,7 @@ async function removeSome(
   const removed = new Set<Cid | null>()
   let failure: ChangeOutcome | undefined
   const scope = { name, prefix, pinsMax: null, bytesMax: null }
-  for await (const outcome of changePins(streamOf(changes), { scope, author, signal })) {
+  for await (const outcome of changePins(streamOf(changes), { scope, owner: name, author, signal })) {
     if (outcome.isDone) removed.add(outcome.cid)
     else if (outcome.fault !== 'not_pinned') failure ??= outcome
   }

@@ -2,15 +2,17 @@
 import { currentVersion } from '../../../src/api/names.ts'
 import { ClusterError, refused } from '../../../src/errors.ts'
 import { isVersion, type PinRequest } from '../../../src/pin-requests.ts'
-import type { Author, Cid, Pin } from '../../../src/types.ts'
+import type { Cid, Pin } from '../../../src/types.ts'
 import type { VersionHook } from '../../pins/pin-hooks.ts'
-import type { Edit } from '../../pins/request-edits.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { nameTable, versionKey } from './name-table.ts'
 
 export function versionHook(pinset: Pick<Pinset, 'table' | 'index'>): VersionHook {
   return {
-    spareServed: (before, edit, author) => sparing(edit, request => isServed(pinset, before, request), author),
+    requireNotServed(pin, removed) {
+      const served = removed.find(request => isServed(pinset, pin, request))
+      if (served) throw stillServed(served)
+    },
     isListed: (before, request) => isListed(pinset, before, request)
   }
 }
@@ -42,19 +44,6 @@ function isListed(
 /** A read can see a batch in the store just before the names in memory have it, and that batch may have changed a name. */
 function requireApplied({ cid, version }: Pin, index: number): void {
   if (version > index) throw new ClusterError({ code: 'conflict' }, `pin ${cid} has been changed meanwhile`)
-}
-
-/**
- * At the IPFS proxy, a removal goes ahead without the requests of current versions: scripts for Kubo unpin the old content before they
- * publish the new. Other callers would take a success to mean that the content is gone.
- *
- * @throws ClusterError `refused`
- */
-function sparing(edit: Edit, isSpared: (request: PinRequest) => boolean, author: Author | undefined): Edit {
-  const spared = edit.removed.filter(isSpared)
-  if (spared[0] === undefined) return edit
-  if (author?.port !== 'proxy' || spared.length === edit.removed.length) throw stillServed(spared[0])
-  return { requests: [...edit.requests, ...spared], removed: edit.removed.filter(request => !spared.includes(request)) }
 }
 
 function stillServed({ name }: PinRequest): ClusterError {

@@ -158,7 +158,7 @@ export class BlockRemover {
     const root = await this.#parts.blocks.brokenPin(options).catch(() => null)
     if (root === undefined) return error
     if (root === null) return refused(`${messageOf(error)}: "ipfs pin verify" at its Kubo names the pins that cannot be read`)
-    const advice = `remove it with "flotilla pin rm" and "flotilla trash empty", or a manual one with "ipfs pin rm"`
+    const advice = `remove it with "flotilla pin rm --all" and "flotilla trash empty", or a manual one with "ipfs pin rm"`
     return refused(`Kubo removes no block while it cannot read the pin ${root} (${messageOf(error)}): repair that pin, or ${advice}`)
   }
 }
@@ -185,5 +185,5 @@ export function partlyIndexed({ status }: Pick<LocalBlockIndex, 'status'>): numb
 /** Continues a sentence about the partly indexed copies with their CIDs, and with advice. A copy in the trash is never repaired. */
 export function mendingOf(index: Pick<LocalBlockIndex, 'status' | 'partlyIndexed'>): string {
   const named = index.partlyIndexed.length === 0 ? '' : ` (${namesOf(index.partlyIndexed, partlyIndexed(index))})`
-  return `${named}: add their content to a Kubo again, or remove them with "flotilla pin rm CID" and "flotilla trash empty CID"`
+  return `${named}: add their content to a Kubo again, or remove them with "flotilla pin rm --all CID" and "flotilla trash empty CID"`
 }

@@ -1,6 +1,6 @@
 /** The trash: keeps removed pin requests so that they can be restored, and reports mass removals. */
 
-import type { TrashApi } from '../../../src/api/trash.ts'
+import { requireSelection, type TrashApi } from '../../../src/api/trash.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { isSmallList } from '../../pins/list-limits.ts'
 import type { TrashHook } from '../../pins/pin-hooks.ts'
@@ -56,7 +56,10 @@ export function buildTrash(core: Core): TrashFeature {
           return trash.list(owners.scoped(query))
         }),
       restoreTrash: (options = {}) => trash.restore(owners.scoped(options)),
-      emptyTrash: (options = {}) => trash.empty(owners.scoped(options))
+      async *emptyTrash(options = {}) {
+        requireSelection(options)
+        yield* trash.empty(owners.scoped(options))
+      }
     },
     hook: {
       removalOf: (before, edit, cause) => removals.of(before, edit, cause),

@@ -39,9 +39,16 @@ export function describeOwners(...lists: readonly Owners[]): string {
   return joinNames([...shown, `at least ${plural(most - shown.length, 'other')}`])
 }
 
-/** Whether removing all requests affects anyone but the user. */
-export function affectsOthers({ names, count }: Owners): boolean {
-  return !live.isRestricted && (count > 1 || names.some(name => name !== live.caller?.name))
+/** Whether Unpin removes it. The name of a base request can put it under the prefix of a customer, who is then its owner. */
+export function isOwn({ id, owner, createdBy }: OwnedRequest): boolean {
+  return id === 'base' && (live.isRestricted || owner === createdBy)
+}
+
+/** What "Unpin for all" does beyond Unpin. Empty if that is nothing, or if the user may not do it. */
+export function effectOfAll(requests: readonly OwnedRequest[], owners: readonly Owners[]): string {
+  if (requests.every(isOwn)) return ''
+  if (live.isRestricted) return `Unpin for all removes all ${plural(requests.length, 'request')}`
+  return may('administer') ? `Unpin for all removes the requests of ${describeOwners(...owners)}` : ''
 }
 
 export function ownerLabel(owner: string): Child {

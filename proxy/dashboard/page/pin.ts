@@ -28,7 +28,7 @@ import { gatewayLink } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
 import { nameHref } from './name-dialogs.ts'
 import { networkSection } from './network-section.ts'
-import { affectsOthers, describeOwners, ownersAmong } from './owners.ts'
+import { effectOfAll, isOwn, ownersAmong } from './owners.ts'
 import { type Page, poll } from './page.ts'
 import { changeDialog } from './pin-changes.ts'
 import {
@@ -153,11 +153,11 @@ function notPinnedView(cid: Cid, removal: TrashedRequest | undefined): Child {
 }
 
 function removalText(removal: TrashedRequest | undefined): string {
-  const collected = 'it stays on disk until the next garbage collection.'
+  const collected = 'automatic garbage collections keep it for a day while there is room.'
   if (removal === undefined) return `The cluster does not keep it. If you just unpinned it, ${collected}`
   const { heldUntil, deniedCid } = removal
   if (deniedCid) return `It ${describeRemoval(removal)}. It cannot be pinned while ${shortId(deniedCid)} is denied.`
-  return `It ${describeRemoval(removal)}. ${heldUntil === null ? `At best ${collected}` : `Its content is held until ${formatDateTime(heldUntil)}.`}`
+  return `It ${describeRemoval(removal)}. ${heldUntil === null ? `After a removal, ${collected}` : `Its content is held until ${formatDateTime(heldUntil)}.`}`
 }
 
 interface PinViewParts {
@@ -177,9 +177,9 @@ function pinView(
   const link = gatewayLink(cid)
   const owners = ownersAmong(requests)
   const [only] = requests.length === 1 ? requests : []
-  const remove = () => {
+  const remove = (isAll: boolean) => {
     location.hash = '#/pins'
-    void unpin([pin], { shownOwners: live.isRestricted ? undefined : owners.names, onKept: () => live.onChange() })
+    void unpin([pin], { isAll, shownOwners: owners.names, onKept: () => live.onChange() })
   }
   const recover = async () => {
     toast('Every holder checks its copy, and fetches missing blocks.')
@@ -195,18 +195,17 @@ function pinView(
   const state = h(summary.kind === 'failed' || summary.kind === 'unreachable' ? 'b.alarm' : 'b', `${titleOf(summary)}. `)
   // The cluster refuses to edit a version of a site, and to unpin the current one.
   const isServed = version !== undefined && version.number === version.site.current
-  const effect = affectsOthers(owners)
-    ? `Unpin removes it for ${describeOwners(owners)}`
-    : requests.length > 1 && `Unpin removes all ${plural(requests.length, 'request')}`
-  const unpinButton = actionButton('Unpin', remove)
-  if (effect) unpinButton.setAttribute('aria-describedby', 'unpin-effect')
+  const effect = !isServed && effectOfAll(requests, [owners])
+  const unpinAll = actionButton('Unpin for all', () => remove(true))
+  unpinAll.setAttribute('aria-describedby', 'unpin-effect')
   const actions = [
     copyButton(link ?? `ipfs://${cid}`, 'Copy link'),
     link !== undefined && h('a', { href: link, rel: 'noreferrer' }, 'Open'),
     may('pin') && [
       summary.kind !== 'complete' && mainAction,
       only && !version && actionButton('Change…', () => changeDialog(pin, { request: only, requests, onDone: reload })),
-      !isServed && unpinButton
+      requests.some(isOwn) && actionButton('Unpin', () => remove(false)),
+      effect && unpinAll
     ]
   ]
   const breadcrumb = h('small', h('a', { href: '#/pins' }, 'Pins'))
@@ -218,7 +217,7 @@ function pinView(
       h('a', { href: nameHref(version.site.label) }, h('bdi', sanitize(version.site.label))),
       isServed ? ', the current one.' : '.'
     )
-  const side = h('div.actions', h('div.toolbar', actions), may('pin') && !isServed && effect && h('small', { id: 'unpin-effect' }, effect))
+  const side = h('div.actions', h('div.toolbar', actions), may('pin') && effect && h('small', { id: 'unpin-effect' }, effect))
   return [
     h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies)), site), side),
     h('section', gaugeList(live.members.map(member => copyGauge(member, copies.get(member.id), size))), placementReasons(placement)),

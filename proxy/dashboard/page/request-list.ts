@@ -1,11 +1,12 @@
 /** The list of a pin's requests, on its page. */
 
+import { isVersion } from '../../../src/pin-requests.ts'
 import { formatDateTime, plural, sanitize } from '../../../src/status/format.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { actionButton, section, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live, may } from './live.ts'
-import { ownerLabel, ownersAmong } from './owners.ts'
+import { isOwn, ownerLabel, ownersAmong } from './owners.ts'
 import { changeDialog } from './pin-changes.ts'
 import { shortList } from './short-list.ts'
 import { unpin } from './unpin.ts'
@@ -24,8 +25,8 @@ export function requestsSection(reload: () => void): (pin: Pin, requests: readon
     draw: shown => table(columns, shown.map(rowOf), 'requests')
   })
   return (pin, requests) => {
-    // The buttons of the page act on an only request.
-    const hasActions = may('pin') && requests.length > 1
+    // The buttons of the page act on an only request, if it is the user's own.
+    const hasActions = may('pin') && (requests.length > 1 || !requests.every(one => isOwn(one) || isVersion({ key: one.id })))
     const actionsOf = (request: OwnedRequest) => {
       const label = sanitize(request.name, 60) || 'without a name'
       const remove = () => void unpin([pin], { request, onKept: reload }).then(reload)

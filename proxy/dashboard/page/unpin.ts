@@ -1,7 +1,7 @@
 /** Removes requests, and offers Undo if the trash has taken them. */
 
 import type { TrashedRequest } from '../../../src/api/trash.ts'
-import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import { ClusterError, isFault, messageOf, refused } from '../../../src/errors.ts'
 import { hasRequests, optionsOf } from '../../../src/pin-requests.ts'
 import { plural, sanitize } from '../../../src/status/format.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
@@ -16,7 +16,9 @@ export interface UnpinOptions {
   readonly owner?: string | undefined
   /** Only this request. */
   readonly request?: OwnedRequest
-  /** The owners that the page has shown. A pin that has got another one since stays. Absent if no other owner can be affected. */
+  /** Every request that the user sees. Without any of these options, only the user's own. */
+  readonly isAll?: boolean
+  /** With `isAll`: the owners that the page has shown. A pin that has got another one since stays. */
   readonly shownOwners?: readonly string[] | undefined
   /** Called with the pins that have requests again, or still: after Undo, or if unpinning failed. */
   readonly onKept: (pins: readonly Pin[]) => void
@@ -31,27 +33,32 @@ export async function unpin(pins: readonly Pin[], options: UnpinOptions): Promis
     () => forEachPin(pins, async pin => removed.push(await unpinOne(pin, options))),
     text => (failure = text)
   )
-  if (failure !== '') onKept(pins.filter(({ cid }) => !removed.some(pin => pin.cid === cid)))
+  const shared = owner === undefined && request === undefined ? removed.filter(({ requestsLeft }) => requestsLeft) : []
+  if (failure !== '' || shared.length > 0) onKept([...shared, ...pins.filter(({ cid }) => !removed.some(pin => pin.cid === cid))])
   if (removed.length === 0) return toast(failure, undefined, { isLasting: true })
   const what = `${describePins(removed)} ${removed.length === 1 ? 'is' : 'are'} unpinned${owner ? ` for ${sanitize(owner, 60)}` : ''}.`
   const rest = failure && ` ${plural(pins.length - removed.length, 'pin is', 'pins are')} not: ${failure}`
-  const text = `${request ? `The request ${sanitize(request.name, 60) || 'without a name'} is removed.` : what}${rest}`
+  const kept = shared.length > 0 ? ` ${plural(shared.length, 'pin stays', 'pins stay')} for other requests.` : ''
+  const text = `${request ? `The request ${sanitize(request.name, 60) || 'without a name'} is removed.` : what}${kept}${rest}`
   await offerUndo(removed, { text, isLasting: failure !== '', onDone: () => onKept(removed) })
 }
 
-async function unpinOne(pin: Pin, { owner, request, shownOwners }: UnpinOptions): Promise<Pin> {
+async function unpinOne(pin: Pin, { owner, request, isAll, shownOwners }: UnpinOptions): Promise<Pin> {
   const { client } = live
   const { cid } = pin
-  if (shownOwners === undefined) return client.unpin(cid, { owner, request: request?.id })
+  // A row that a search has found shows only the requests that match.
+  if (!isAll && (owner ?? request) === undefined && pin.matched?.includes('base') === false)
+    throw refused('nothing was removed: the search has found only requests of others')
+  if (!isAll || live.isRestricted) return client.unpin(cid, { owner, request: request?.id, isAll })
   try {
-    return await client.unpin(cid, { version: pin.version || undefined })
+    return await client.unpin(cid, { isAll, version: pin.version || undefined })
   } catch (error) {
     if (!isFault(error, 'conflict')) throw error
   }
   // The version also changes with the options and the holders, which are no reason to stop.
   const latest = await client.allocation(cid)
-  const added = (await live.client.requests(latest.cid)).filter(one => !shownOwners.includes(one.owner))
-  if (added.length === 0) return client.unpin(cid, { version: latest.version })
+  const added = (await live.client.requests(latest.cid)).filter(one => !shownOwners?.includes(one.owner))
+  if (added.length === 0) return client.unpin(cid, { isAll, version: latest.version })
   const affected = describeOwners(ownersAmong(added))
   throw new ClusterError({ code: 'conflict' }, `the pin has changed meanwhile, and stays. Unpinning it would also affect ${affected}`)
 }

@@ -2,7 +2,6 @@
 import { followOptionsOf } from '../../../src/api/copy-levels.ts'
 import type { PinCall } from '../../../src/api/core.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import { isVersion, primaryRequest, requestId } from '../../../src/pin-requests.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
@@ -150,14 +149,11 @@ function announceOption({ call }: CommandContext): Pick<PinCall, 'isQuiet'> {
   return call.flag('fast-provide-root', true) ? {} : { isQuiet: true }
 }
 
-/** Removes the request whose options an update has copied, unless it has been changed since. The requests of other owners stay. */
+/** Removes the caller's own request for the old version, unless it has been changed since. */
 async function unpinUnchanged(context: CommandContext, pin: Pin): Promise<void> {
   const { api, author, signal } = context
-  const request = primaryRequest(pin)
-  // The name is published after the update, and keeps its old versions itself.
-  if (isVersion(request)) return
   try {
-    await api.unpin(pin.cid, { request: requestId(request), version: pin.version, seenCreated: request.created, author, signal })
+    await api.unpin(pin.cid, { version: pin.version, seenCreated: pin.timestamp, author, signal })
     await waitUntilRemoved(context, pin.cid)
   } catch (error) {
     if (!isFault(error, 'conflict') && !isFault(error, 'not_pinned')) throw error

@@ -91,7 +91,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/rm': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Unpins from the cluster. Returns when the Kubo behind the proxy has dropped the pin too, unless `flotilla.unpin_delay` holds it. A pin that only this Kubo has is removed there.',
+    does: "Removes the caller's own request. If it was the last, returns when the Kubo behind the proxy has dropped the pin too, unless `flotilla.unpin_delay` holds it. A pin that only this Kubo has is removed there.",
     options: { recursive: ['flag', 'r'] },
     arguments: 'paths',
     run: pinRemove
@@ -108,7 +108,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/update': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Pins the new root with the options of the old one and on the same peers. Removes the old pin when enough peers have the new one, and returns as `pin/rm` does.',
+    does: "Pins the new root with the options of the old one and on the same peers. Removes the caller's request for the old one when enough peers have the new one, and returns as `pin/rm` does.",
     options: { unpin: ['flag'], ...fastProvide },
     arguments: 'two paths',
     waitsForCopies: true,

@@ -10,7 +10,7 @@ import { isPath, parseCid, parseTarget } from '../../../src/text/codec.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'
 import { sendLines, sendTexts } from '../../http/reply.ts'
 import { pinFilter, pinFilterOf, statusOptions } from '../../options/filters.ts'
-import { count, parsed } from '../../options/kinds.ts'
+import { count, flag, parsed } from '../../options/kinds.ts'
 import { lazy } from '../../options/lazy-schema.ts'
 import { pinOptions, pinOptionsOf } from '../../options/pin-options.ts'
 import { pinQuery } from '../../options/pin-query.ts'
@@ -18,7 +18,10 @@ import { refuseOwnerOptions } from '../../options/read-options.ts'
 import { type RestCall, type RestRoute, route } from '../route.ts'
 
 const unpinOptions = lazy(() =>
-  z.object({ version: count().meta({ description: 'removes the pin only if it has not changed since this version', isOurs: true }) })
+  z.object({
+    version: count().meta({ description: 'removes the pin only if it has not changed since this version', isOurs: true }),
+    all: flag().meta({ description: '`true`: also removes the requests of customers, names and the pinning service', isOurs: true })
+  })
 )
 
 /** If Kubo is up and cannot resolve a path, that is the client's error. */
@@ -34,7 +37,6 @@ function cidOf(params: RestCall['params']) {
   return parseCid(params.cid ?? '')
 }
 
-const notPinned = { 404: 'the CID is not pinned' } as const
 const unknownOwner = { 409: '`owner` is no token with a prefix' } as const
 
 /** `POST` and `DELETE` of one path. @param targetOf reads the CID or the IPFS path from the parameters */
@@ -65,11 +67,11 @@ function pinAndUnpinRoutes(
       ...names.unpin,
       method: 'DELETE',
       query: unpinOptions,
-      errors: { ...notPinned, 409: 'the pin has changed since `version`' },
-      answer: async ({ api, params, query, options: { version }, signal }) => {
+      errors: { 404: 'the caller has no request for the CID', 409: 'the pin has changed since `version`' },
+      answer: async ({ api, params, query, options: { version, all: isAll }, signal }) => {
         refuseOwnerOptions(query, 'DELETE /pins/{cid}/requests?owner=TOKEN or DELETE /pins/{cid}/requests/{request}')
         const target = targetOf(params)
-        return pinToJson(await api.unpin(parseTarget(target), { version, signal }).catch(error => rethrowUnresolved(target, error)))
+        return pinToJson(await api.unpin(parseTarget(target), { version, isAll, signal }).catch(error => rethrowUnresolved(target, error)))
       }
     })
   ]
@@ -108,7 +110,7 @@ export const pinRoutes: readonly RestRoute[] = [
   }),
   ...pinAndUnpinRoutes('/pins/:cid', cidOf, {
     pin: { id: 'pin', summary: 'pins a CID, or changes the options of its pin' },
-    unpin: { id: 'unpin', summary: 'removes a pin from the cluster' }
+    unpin: { id: 'unpin', summary: "removes the caller's request for a CID, and the pin with its last request" }
   }),
   ...['ipfs', 'ipns', 'ipld'].flatMap(namespace =>
     pinAndUnpinRoutes(`/pins/${namespace}/*`, params => `/${namespace}/${params['*']}`, {

@@ -117,7 +117,8 @@ async function filterIn<Filter>(body: AsyncIterable<Uint8Array>, { read, rows = 
   return read(given, 'body')
 }
 
-function explicit<Filter extends TrashFilter>({ isAll = false, ...filter }: Filter & WholeTrash): Omit<Filter, 'isAll'> {
+function explicit<Filter extends TrashFilter & WholeTrash>(filter: Filter): Filter {
+  const { isAll = false } = filter
   if (isAll === hasFilter(filter))
     throw invalid(isAll ? 'give either a filter or "all", not both' : 'the body needs a filter such as {"cids": [...]}, or {"all": true}')
   return filter

@@ -73,7 +73,8 @@ export const pinFields = [
   field('timestamp', timeOrZero),
   optional('version', integer),
   optional('created_by', text),
-  optional('matched', texts)
+  optional('matched', texts),
+  optional('requests_left', count)
 ]
 
 export const pinJson: Codec<Pin, Json> = {
@@ -97,7 +98,8 @@ component(pinJson, 'Pin', 'A pin, as the peers have agreed on it.', {
   matched: {
     description: 'in a list by name, metadata or owner: the ids of the requests that match; the pin is shown with only these',
     isOurs: true
-  }
+  },
+  requests_left: { description: 'in the answer to an unpin: the number of other requests, for which the pin stays', isOurs: true }
 })
 
 const fetchProgressJson = object<FetchProgress>({
@@ -228,7 +230,8 @@ export function pinToJson(pin: Pin) {
     timestamp: timeOrZero.write(pin.timestamp),
     ...(pin.version !== 0 && { version: pin.version }),
     ...(author !== '' && { created_by: author }),
-    ...(pin.matched !== undefined && { matched: pin.matched })
+    ...(pin.matched !== undefined && { matched: pin.matched }),
+    ...(pin.requestsLeft !== undefined && { requests_left: pin.requestsLeft })
   }
 }
 
@@ -270,7 +273,8 @@ export function pinFromJson(value: unknown): Pin {
     timestamp: timeOrZero.read(from.timestamp, 'timestamp'),
     version: integer.read(from.version, 'version'),
     ...(author !== '' && { createdBy: author }),
-    ...(from.matched != null && { matched: texts.read(from.matched, 'matched') })
+    ...(from.matched != null && { matched: texts.read(from.matched, 'matched') }),
+    ...(from.requests_left != null && { requestsLeft: count.read(from.requests_left, 'requests_left') })
   }
 }
 

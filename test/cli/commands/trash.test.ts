@@ -108,10 +108,28 @@ test('pin rm removes only the requests of the owner, with the id, or in the list
 
 test('pin rm does not call a CID unpinned that other requests keep', async () => {
   await using subject = await open()
-  assert.equal((await subject.run('pin', 'rm', '--owner', 'b', shared)).out, `${shared}  1 request removed  b/logo\n`)
+  assert.equal(
+    (await subject.run('pin', 'rm', '--owner', 'b', shared)).out,
+    `${shared}  1 request removed, still pinned for 1 other  b/logo\n`
+  )
 })
 
-test('in a script, pin rm names the owners, goes on, and prints a command that undoes exactly this', async () => {
+// Evidence for: Unpin
+test('pin rm leaves the requests of others and says so, and only an administrator removes them all', async () => {
+  await using subject = await open()
+  const { run, names, cluster, url } = subject
+  await cluster.pin(shared, { name: 'ours' })
+  assert.equal((await run('pin', 'rm', shared)).out, `${shared}  1 request removed, still pinned for 2 others  ours\n`)
+  const again = await run('pin', 'rm', shared)
+  assert.deepEqual([again.code, /nothing was removed: the pin has only 2 requests/.test(again.err)], [1, true])
+  assert.match((await run('pin', 'edit', ofB, '--expire-in', '1s')).err, /has no request of yours, so choose one by --request/)
+  const token = (await cluster.addToken('app', { may: 'pin' })).token.reveal()
+  const ofApp = await start(['pin', 'rm', '--all', shared], { FLOTILLA_HOST: url, FLOTILLA_TOKEN: token })
+  assert.match(ofApp.err, /needs the right to administer/)
+  assert.deepEqual(await names(), all)
+})
+
+test('pin rm --all prints a command that undoes exactly this', async () => {
   let behindMs = 600_000
   await using subject = await open({ wallMs: () => Date.now() - behindMs })
   const { run, pipe, names, a } = subject
@@ -121,14 +139,12 @@ test('in a script, pin rm names the owners, goes on, and prints a command that u
   // Earlier removals are not a part of the undo.
   behindMs = 0
 
-  const one = await run('pin', 'rm', `/ipfs/${ofB}`)
-  assert.match(one.err, /^This removes 1 request of b\.\n/)
+  const one = await run('pin', 'rm', '--all', `/ipfs/${ofB}`)
   await run(...undoIn(one.err))
   assert.deepEqual(await names(), ['a/contract', 'b/logo', 'b/photo'])
 
-  const many = await pipe(`${shared}\n${ofB}\n`, 'pin', 'rm', '-')
+  const many = await pipe(`${shared}\n${ofB}\n`, 'pin', 'rm', '--all', '-')
   assert.deepEqual([many.code, many.out, await names()], [0, `${shared}  unpinned\n${ofB}  unpinned\n`, []])
-  assert.match(many.err, /^This removes 3 requests of 2 owners: b \(2\), a \(1\)\. With --owner/)
   assert.deepEqual(await run(...undoIn(many.err)), { code: 0, out: '3 requests restored, with all content.\n', err: '' })
   assert.deepEqual(await names(), ['a/contract', 'b/logo', 'b/photo'])
 
@@ -136,27 +152,11 @@ test('in a script, pin rm names the owners, goes on, and prints a command that u
   assert.deepEqual([customer.code, customer.err, await names()], [0, '', ['b/logo', 'b/photo']])
 })
 
-test('pin rm says so if the owners are not known before: behind a path, or if the lookup fails', async () => {
-  await using subject = await open()
-  const { run, names, cluster, a } = subject
-  cluster.link('/ipns/example', testCid(4))
-  await a.client.pin(testCid(4), { name: 'site' })
-  assert.match((await run('pin', 'rm', '/ipns/example')).err, /^This has removed 1 request of a\.\nTo undo it: /)
-  const { requests } = cluster
-  cluster.requests = () => Promise.reject(new ClusterError({ code: 'refused' }, 'no lookup'))
-  assert.match((await run('pin', 'rm', shared)).err, /^This may remove requests of other owners.*no lookup\nTo undo it: /)
-  cluster.requests = requests
-  assert.deepEqual(await names(), ['b/photo', 'site'])
-})
-
-test("on a terminal, pin rm asks before it removes others' requests, also behind a pipe, and so does trash empty", async () => {
+test('on a terminal, pin rm says how to undo it, and trash empty asks', async () => {
   await using subject = await open()
   const { url, names, cluster } = subject
-  const refused = await answeredOnTerminal(url, `flotilla pin rm ${shared}`, '')
-  assert.match(refused, /^This removes 2 requests of 2 owners: .*\nRemove them\? \[y\/N\] \nflotilla: nothing was changed\nexit 1\n$/)
-  assert.deepEqual(await names(), all)
-  const agreed = await answeredOnTerminal(url, `echo ${shared} | flotilla pin rm - && flotilla pin rm ${own}`, 'y')
-  assert.match(agreed, new RegExp(`Remove them.*\n${shared} +unpinned\nTo undo it: .*\n.*\n${own} +unpinned\nTo undo it: `))
+  await cluster.unpin(shared, { isAll: true })
+  assert.match(await answeredOnTerminal(url, `flotilla pin rm ${own}`, ''), new RegExp(`^${own} +unpinned\nTo undo it: `))
   assert.deepEqual(await names(), ['b/photo'])
 
   assert.match(await answeredOnTerminal(url, 'flotilla trash empty --all', 'no'), /^Purge 3 requests\? .*\n.*\nexit 1\n$/)
@@ -233,7 +233,7 @@ test('restore lists what is not back with its content, and fails if something is
   await using subject = await open()
   const { run, cluster, b } = subject
   const removeAll = async () => {
-    for (const cid of [...(await cluster.pinset()).keys()]) await cluster.unpin(cid)
+    for (const cid of [...(await cluster.pinset()).keys()]) await cluster.unpin(cid, { isAll: true })
   }
   await removeAll()
   await b.client.pin(shared, { name: 'new' })
@@ -291,8 +291,9 @@ test('a selection that would be wider than it looks is refused', async () => {
   const ofA = (await run('pin', 'ls', '--owner', 'a', '--json')).out
   assert.match((await run('pin', 'ls', '--owner', 'a', shared)).err, /either CIDs or --owner/)
   assert.deepEqual(await names(), all)
-  await run('pin', 'rm', shared)
+  await run('pin', 'rm', '--all', shared)
   assert.match((await pipe(ofA, 'trash', 'empty', '--yes', '-')).err, /add --owner or --name-prefix/)
-  await assert.rejects(Array.fromAsync(a.client.emptyTrash({ namePrefix: undefined })), /every filter is undefined/)
+  await assert.rejects(Array.fromAsync(a.client.emptyTrash({ namePrefix: undefined })), /either a filter or isAll/)
+  await assert.rejects(Array.fromAsync(a.client.emptyTrash()), /either a filter or isAll/)
   assert.equal((await collect(cluster.trash())).length, 2)
 })

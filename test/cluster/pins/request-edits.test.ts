@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { expired, merged, pinned, rolledBack, shareOf, unpinned } from '../../../cluster/pins/request-edits.ts'
-import type { PinCall } from '../../../src/api/core.ts'
+import type { PinCall, UnpinCall } from '../../../src/api/core.ts'
 import { isFault } from '../../../src/errors.ts'
 import { optionsOf, type PinRequest, requestId, requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { Pin } from '../../../src/types.ts'
@@ -24,6 +24,7 @@ function after(before: Pin | undefined, call: PinCall, source?: Pin): Pin {
   return withRequests({ ...examplePin, mode, version: (before?.version ?? 0) + 1 }, requests)
 }
 const afterAll = (...calls: PinCall[]) => calls.reduce<Pin | undefined>((pin, call) => after(pin, call), undefined) as Pin
+const without = (before: Pin, call: UnpinCall) => unpinned(cid, call, { before, prefixOf })
 const namesOf = (requests: readonly PinRequest[]) => requests.map(({ name }) => name).sort()
 
 const old = after(undefined, { name: 'old', metadata: { a: 'b' }, replicationMin: 2, replicationMax: 3, expireAt: 5_000 })
@@ -104,7 +105,7 @@ test('a pin has the most copies that a request asks for, and each request keeps 
   assert.deepEqual([shareOf(pin, 'a/', 0)?.replicationMin, shareOf(pin, 'b/', 0)?.replicationMin], [2, 1])
   const everywhere = after(pin, { scope: a, ...copies(-1) })
   assert.deepEqual([everywhere.replicationMin, everywhere.replicationMax], [-1, -1])
-  assert.equal(withRequests(everywhere, unpinned(cid, everywhere, { scope: a }).requests).replicationMax, 1)
+  assert.equal(withRequests(everywhere, without(everywhere, { scope: a }).requests).replicationMax, 1)
 })
 
 test('a request that an earlier release has written has the copies of its pin', () => {
@@ -149,23 +150,34 @@ test('a request keeps the login of the operator who made it for a customer, and 
   assert.deepEqual(users(shareOf(pin, 'b/', 0, isUnder)), [''])
 })
 
-test('a removal takes all that the caller sees, or the one request that it names', () => {
+test('a removal takes the request that a pin of the caller makes, or those that it names', () => {
   const pin = afterAll(
     { name: 'operator' },
     { scope: a, name: 'x' },
     { scope: a, name: 'y', service: { key: 'k', user: 'a' } },
     { scope: b }
   )
-  assert.deepEqual(namesOf(unpinned(cid, pin, {}).requests), [])
-  assert.deepEqual(namesOf(unpinned(cid, pin, { scope: a }).removed), ['a/x', 'a/y'])
-  assert.deepEqual(namesOf(unpinned(cid, pin, { scope: a, request: 'base' }).removed), ['a/x'])
-  assert.deepEqual(namesOf(unpinned(cid, pin, { request: 'base' }).removed), ['operator'])
-  assert.deepEqual(namesOf(unpinned(cid, pin, { request: 'k' }).removed), ['a/y'])
+  assert.deepEqual(namesOf(without(pin, {}).removed), ['operator'])
+  assert.deepEqual(namesOf(without(pin, { scope: a }).removed), ['a/x'])
+  assert.deepEqual(namesOf(without(pin, { isAll: true }).requests), [])
+  assert.throws(() => without(pin, { isAll: true, may: 'pin' }), /needs the right to administer/)
+  assert.deepEqual(namesOf(without(pin, { scope: a, isAll: true, may: 'pin' }).removed), ['a/x', 'a/y'])
+  assert.deepEqual(namesOf(without(pin, { scope: a, owner: 'a' }).removed), ['a/x', 'a/y'])
+  assert.throws(() => without(pin, { request: 'k', sparesCustomers: true }), /belongs to the customer/)
+  assert.deepEqual(namesOf(without(pin, { scope: a, request: 'base' }).removed), ['a/x'])
+  assert.deepEqual(namesOf(without(pin, { request: 'base' }).removed), ['operator'])
+  assert.deepEqual(namesOf(without(pin, { request: 'k' }).removed), ['a/y'])
   for (const call of [{ scope: b, request: 'k' }, { scope: a, owner: 'a', request: 'base' }, { scope: scopeOf('c') }, { request: '' }])
     assert.throws(
-      () => unpinned(cid, pin, call),
+      () => without(pin, call),
       error => isFault(error, 'not_pinned')
     )
+})
+
+test('an unpin leaves a base request under a prefix, and the request of a longer prefix, and says so', () => {
+  assert.throws(() => without(afterAll({ name: 'a/gift' }), {}), /nothing was removed: the pin has only 1 request of customers/)
+  assert.throws(() => without(afterAll({ scope: a, name: 'x/inner' }), { scope: a }), /nothing was removed/)
+  assert.throws(() => without(afterAll({ scope: a }), { scope: b }), /pin is not part of the pinset$/)
 })
 
 test('a request that is changed by its id stays with its owner', () => {
@@ -192,7 +204,7 @@ test('a pin stays recursive while another owner may need that, and a call that i
   const failed = after(direct, { scope: a })
   const call = { scope: a, rollBackTo: shareOf(direct, 'a/', 0), version: failed.version, seenCreated: failed.timestamp }
   assert.deepEqual([after(failed, call).mode, after(after(failed, { scope: b }), call).mode], ['direct', 'recursive'])
-  assert.deepEqual(unpinned(cid, failed, { scope: a, isRollback: true }), { requests: [], removed: [] })
+  assert.deepEqual(without(failed, { scope: a, isRollback: true }), { requests: [], removed: [] })
 })
 
 test('a customer may choose the holders only of a pin that no other owner wants', () => {

@@ -50,7 +50,7 @@ describe('owners on the dashboard', { skip }, () => {
   const fillTrash = async (author: string, count: number) => {
     for (let at = 0; at < count; at++) {
       await pinAs('ann', testCid(`${author} ${at}`), `${author}-${at}`)
-      await cluster.unpin(testCid(`${author} ${at}`), { author: { name: author, address: '192.0.2.7', port: 'proxy' } })
+      await cluster.unpin(testCid(`${author} ${at}`), { isAll: true, author: { name: author, address: '192.0.2.7', port: 'proxy' } })
     }
   }
 
@@ -67,8 +67,8 @@ describe('owners on the dashboard', { skip }, () => {
   })
   beforeEach(async () => {
     for (const { faults } of cluster.kubos) faults.clear()
-    for (const cid of (await cluster.pinset()).keys()) await cluster.unpin(cid)
-    await Array.fromAsync(cluster.emptyTrash())
+    for (const cid of (await cluster.pinset()).keys()) await cluster.unpin(cid, { isAll: true })
+    await Array.fromAsync(cluster.emptyTrash({ isAll: true }))
     await pinAs('ann', shared, 'contract')
     await pinAs('bob', shared, 'logo')
     await cluster.settled()
@@ -80,11 +80,11 @@ describe('owners on the dashboard', { skip }, () => {
     await cluster.unpin(shared, { scope: scopeOf('eve') })
     const before = await cluster.requests(shared)
     await open(`pins/${shared}`)
-    await dashboard.see(/Unpin removes it for (ann and bob|bob and ann)/)
+    await dashboard.see(/Unpin for all removes the requests of (ann and bob|bob and ann)/)
     assert.match(await mainText(), /ann\/contract\s+kind: contract file\s+ann\s+1\s+never/)
     assert.doesNotMatch(await mainText(), /pinsvc/)
     failReads(shared, notFound(shared))
-    await dashboard.page.getByRole('button', { name: 'Unpin' }).click()
+    await dashboard.page.getByRole('button', { name: 'Unpin for all' }).click()
     await dashboard.press('Undo')
     await dashboard.see('All 2 requests restored. The content is gone')
     assert.deepEqual(new Set(await cluster.requests(shared)), new Set(before))
@@ -93,9 +93,9 @@ describe('owners on the dashboard', { skip }, () => {
 
   test('an owner that the page has not shown is not removed', async () => {
     await open(`pins/${shared}`)
-    await dashboard.see('Unpin removes it for')
+    await dashboard.see('Unpin for all removes the requests of')
     await pinAs('eve', shared, 'late')
-    await dashboard.press('Unpin')
+    await dashboard.press('Unpin for all')
     await dashboard.see('Unpinning it would also affect eve')
     assert.equal((await namesOf(shared)).length, 3)
   })
@@ -139,11 +139,11 @@ describe('owners on the dashboard', { skip }, () => {
       name: `c${at}/x`,
       created: at + 1
     }))
-    await cluster.unpin(shared)
-    await Array.fromAsync(cluster.emptyTrash())
+    await cluster.unpin(shared, { isAll: true })
+    await Array.fromAsync(cluster.emptyTrash({ isAll: true }))
     await Array.fromAsync(cluster.importPins(streamOf([withRequests(pin, requests)])))
     await open(`pins/${shared}`)
-    await dashboard.see('Unpin removes it for c0, c1, c2 and 997 others')
+    await dashboard.see('Unpin for all removes the requests of c0, c1, c2 and 997 others')
     assert.equal(await dashboard.page.locator('tbody tr').count(), 20)
     await dashboard.page.getByLabel('Find a request').pressSequentially('c987')
     await dashboard.press('Remove the request c987/x')
@@ -155,7 +155,7 @@ describe('owners on the dashboard', { skip }, () => {
     t.mock.method(cluster, 'trash', () => streamOf([]))
     await cluster.pin(testCid('plain'), { name: 'plain' })
     await open(`pins/${shared}`)
-    await dashboard.press('Unpin')
+    await dashboard.press('Unpin for all')
     await dashboard.see('This cannot be undone')
     assert.deepEqual(await dashboard.page.locator('#toasts button').allTextContents(), ['Close'])
     await dashboard.goTo(`pins/${testCid('plain')}`)
@@ -165,12 +165,14 @@ describe('owners on the dashboard', { skip }, () => {
     await hasNames(testCid('plain'), 'plain')
   })
 
-  test('the table says whom Delete affects before it does, and with an owner it changes only that owner', async () => {
+  test('in the table Delete leaves the requests of customers, and with an owner it changes only that owner', async () => {
     const { page } = dashboard
     await open('pins')
     await page.getByRole('row', { name: /ann, bob|bob, ann/ }).waitFor()
     await page.getByRole('grid').press('Delete')
-    await dashboard.see(/Unpin removes it for (ann and bob|bob and ann)/)
+    await dashboard.see(/nothing was removed/i)
+    await page.getByLabel(/^Select (ann|bob)\//).check()
+    await dashboard.see(/Unpin for all removes the requests of (ann and bob|bob and ann)/)
     await dashboard.press('Copies…')
     await inDialog('2 copies')
     await dashboard.see('1 pin has several requests, and stayed as before')
@@ -243,7 +245,7 @@ describe('owners on the dashboard', { skip }, () => {
   })
 
   test('an emptied cluster says who emptied it, and leads to the trash', async () => {
-    await cluster.unpin(shared, { author: { name: 'ci', address: '' } })
+    await cluster.unpin(shared, { isAll: true, author: { name: 'ci', address: '' } })
     await open('')
     await dashboard.see('The last one was removed by ci')
     assert.doesNotMatch(await mainText(), /ready|yet/)

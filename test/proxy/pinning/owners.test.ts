@@ -46,10 +46,25 @@ suite('with several users', () => {
     const { api } = customer
     const seen = [await api.allocation(cid), await api.status(cid), await api.requests(cid), await Array.fromAsync(api.requested())]
     assert.equal((await cluster.requests(cid))[0]?.createdBy, 'ann')
-    for (const answer of [...seen, await api.unpin(cid)].map(one => JSON.stringify(one))) {
+    for (const answer of [...seen, await api.unpin(cid, { isAll: true })].map(one => JSON.stringify(one))) {
       assert.match(answer, /shop\/logo/)
       assert.doesNotMatch(answer, /\bann\b/)
     }
+  })
+
+  test("a token without a prefix neither removes nor replaces a customer's request", async () => {
+    const { service, cluster } = await opened()
+    await using _ = service
+    const as = async (name: string, prefix = '') => service.with((await cluster.addToken(name, { may: 'pin', prefix })).token.reveal())
+    const [shop, app] = [await as('shop', 'shop/'), await as('app')]
+    await shop.add({ cid, name: 'logo' })
+    const { requestid = '' } = (await app.list()).results[0] ?? {}
+    const replaced = [await app.replace(requestid, { cid }), await app.replace(requestid, { cid: other })].map(({ status }) => status)
+    assert.deepEqual([await app.remove(requestid), ...replaced], [422, 422, 422])
+    assert.deepEqual(
+      [...(await cluster.pinset()).values()].map(({ name }) => name),
+      ['shop/logo']
+    )
   })
 
   test('what a user of the same name has pinned for a customer at another port is not a request of this user', async () => {

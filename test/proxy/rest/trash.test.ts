@@ -67,11 +67,11 @@ test('reading needs the right to read, restoring the right to pin, and purging t
   await assert.rejects(collect(reader.restoreTrash()), isUnauthorized)
   await assert.rejects(reader.unpin(shared, { owner: 'a' }), isUnauthorized)
   await assert.rejects(reader.pin(shared, { request: 'base' }), isUnauthorized)
-  for (const client of [a, reader, pinner]) await assert.rejects(collect(client.emptyTrash()), isUnauthorized)
+  for (const client of [a, reader, pinner]) await assert.rejects(collect(client.emptyTrash({ isAll: true })), isUnauthorized)
   assert.deepEqual(await subject.state(), before)
 
   assert.equal((await collect(pinner.restoreTrash({ removedBy: 'a' }))).length, 1)
-  assert.deepEqual(await collect(operator.emptyTrash()), [1])
+  assert.deepEqual(await collect(operator.emptyTrash({ isAll: true })), [1])
 })
 
 test('a filter that is missing, unknown, empty or repeated is refused, and nothing changes', async () => {
@@ -170,7 +170,7 @@ test('a peer without these routes is reported as an older one', async () => {
     () => client.pin(shared, { request: 'base' }),
     () => collect(client.trash()),
     () => collect(client.restoreTrash()),
-    () => collect(client.emptyTrash())
+    () => collect(client.emptyTrash({ isAll: true }))
   ]
   for (const call of calls) await assert.rejects(call, error => isFault(error, 'older_peers'), `${call}`)
 })

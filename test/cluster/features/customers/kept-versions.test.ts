@@ -131,7 +131,7 @@ class Customer {
 
   async replace(old: Cid, next: Cid, way: Way = 'update'): Promise<Cid> {
     await this.update(old, next, way)
-    if (way !== 'service') await this.api.unpin(old)
+    if (way !== 'service') await this.api.unpin(old, { isAll: true })
     return next
   }
 
@@ -186,7 +186,7 @@ test('after any updates, removals and restarts, every peer counts what the Kubos
       const isReplaced = next !== undefined && way === 'service'
       if (isReplaced || next === undefined || random.chance(0.7)) own.delete(old)
       // A replacement removes only one request, and a merge may have added a second.
-      if (!own.has(old)) await ann.api.unpin(old).catch(ignoreNotPinned)
+      if (!own.has(old)) await ann.api.unpin(old, { isAll: true }).catch(ignoreNotPinned)
     }
     steps.push(action)
     await world.settled()
@@ -213,7 +213,7 @@ for (const way of ways)
     await ann.api.recover(second)
     await until('the new version is complete', () => world.isInKubo(second))
     const third = await ann.replace(await ann.pin(world.whole(4 * megabyte)), world.unfinished(), way)
-    await ann.api.unpin(third)
+    await ann.api.unpin(third, { isAll: true })
     await ann.pin(world.whole(4 * megabyte))
   })
 
@@ -242,8 +242,8 @@ test('an old version counts for its owner if only another customer still wants t
   const template = await bob.pin(await ann.pin(world.whole(4 * megabyte)))
   const bobs = await bob.update(template, world.whole(megabyte))
   const next = await bob.pin(await ann.update(template, world.unfinished()))
-  for (const cid of [next, template]) await ann.api.unpin(cid)
-  for (const cid of [bobs, template]) await bob.api.unpin(cid)
+  for (const cid of [next, template]) await ann.api.unpin(cid, { isAll: true })
+  for (const cid of [bobs, template]) await bob.api.unpin(cid, { isAll: true })
   await world.untilKept(template, 1)
   await world.caughtUp()
   await until('the copy of the other customer goes', () => !world.isInKubo(bobs), 5_000)

@@ -60,9 +60,9 @@ for (const engine of ['raft', 'etcd'] as const)
       assert.deepEqual(cluster.fatal, [])
       for (const { label } of await Array.fromAsync(peer().names({ withRemoved: true })))
         await peer().removeName(label, { forgetsKey: true })
-      for (const { cid } of await Array.fromAsync(peer().allocations())) await peer().unpin(cid)
+      for (const { cid } of await Array.fromAsync(peer().allocations())) await peer().unpin(cid, { isAll: true })
       for (const { name } of await peer().tokens()) if (name !== 'timer') await peer().removeToken(name)
-      await Array.fromAsync(peer().emptyTrash())
+      await Array.fromAsync(peer().emptyTrash({ isAll: true }))
     })
     after(() => cluster[Symbol.asyncDispose]())
 
@@ -190,15 +190,14 @@ for (const engine of ['raft', 'etcd'] as const)
       for (const form of ['"key"', secret.toString('hex'), secret.toString('base64'), secret.join()]) assert.ok(!text.includes(form))
     })
 
-    test('the current version can be neither unpinned nor edited, and the IPFS proxy removes only the other requests', async () => {
+    test('the current version can be neither unpinned nor edited, and an unpin removes only the request of its caller', async () => {
       await peer().pin(cidOf('A'), { name: 'mine' })
       await set(peer(), 'books', 'A')
       const request = (await peer().requests(cidOf('A'))).at(-1)?.id
-      const atProxy = { author: { name: '', address: '', port: 'proxy' } } as const
-      await assert.rejects(peer().unpin(cidOf('A')), /current version of the name books/)
+      await assert.rejects(peer().unpin(cidOf('A'), { isAll: true }), /current version of the name books/)
       await assert.rejects(peer().pin(cidOf('A'), { request, expireInMs: 1_000 }), /belongs to a name/)
-      await peer().unpin(cidOf('A'), atProxy)
-      await assert.rejects(peer().unpin(cidOf('A'), atProxy), /current version of the name books/)
+      await peer().unpin(cidOf('A'))
+      await assert.rejects(peer().unpin(cidOf('A')), /nothing was removed/)
       assert.deepEqual([await requests(), await trash()], [['A books version'], ['A mine']])
     })
 

@@ -112,7 +112,7 @@ for (const engine of ['raft', 'etcd'] as const) {
       await one.pins.pin(cid, { scope: a, name: 'x', expireAt: world.nowMs + day, replicationMin: 3, replicationMax: 3 })
       await one.pins.pin(cid, { scope: b, name: 'y', service: { key: 'k', user: 'b' } })
       const before = await one.get()
-      await one.pins.unpin(cid, { author: by('root') })
+      await one.pins.unpin(cid, { isAll: true, author: by('root') })
       const listed = await other.listed()
       assert.deepEqual(listed.map(({ owner, name }) => `${owner} ${name}`).sort(), ['a a/x', 'b b/y', 'root operator'])
       assert.deepEqual([listed[0]?.removedBy, listed[0]?.removedAt, listed[0]?.heldUntil], [by('root'), world.nowMs, null])
@@ -125,7 +125,7 @@ for (const engine of ['raft', 'etcd'] as const) {
       assert.deepEqual((await one.results({ removedBy: 'root' })).sort(), ['a/x restored', 'operator restored'])
       assert.deepEqual({ ...(await other.get()), version: 0 }, { ...before, version: 0 })
       assert.deepEqual([await other.listed(), other.pinset.trashCounts], [[], { rows: 0, held: 0 }])
-      await one.pins.unpin(cid)
+      await one.pins.unpin(cid, { isAll: true })
       await collect(one.trash.empty({ scope: a }))
       assert.deepEqual(
         (await other.listed()).map(({ name }) => name).sort(),
@@ -182,15 +182,27 @@ for (const engine of ['raft', 'etcd'] as const) {
       assert.deepEqual(await other.listed(), [])
     })
 
+    test('removals of the last day stay in a trash that is above its limit', async () => {
+      await using opened = await open()
+      const { one, world } = opened
+      for (const options of [{}, null])
+        await collect(one.changes.change(streamOf(Array.from({ length: 401 }, (_, at) => ({ cid: testCid(at), options })))))
+      await one.trash.upkeep()
+      assert.equal(one.pinset.trashCounts.rows, 401)
+      world.nowMs += day
+      await one.trash.upkeep()
+      assert.equal(one.pinset.trashCounts.rows, 360)
+    })
+
     test('two restores of one request at the same time bring it back once, and a purge in between wins', async () => {
       await using opened = await open()
       const { one, other, world } = opened
       await one.pins.pin(cid, { scope: a })
-      await one.pins.unpin(cid)
+      await one.pins.unpin(cid, { isAll: true })
       const both = (await Promise.all([one.results(), other.results()])).flat()
       assert.equal(both.filter(result => result === 'a/ restored').length, 1)
       await one.get()
-      await one.pins.unpin(cid)
+      await one.pins.unpin(cid, { isAll: true })
       world.meanwhile = () => collect(other.trash.empty())
       assert.deepEqual([await one.results(), await one.names()], [['a/ failed'], []])
     })
@@ -243,13 +255,13 @@ for (const engine of ['raft', 'etcd'] as const) {
       const large = (key: string) => ({ scope: a, metadata: { m: 'x'.repeat(200_000) }, service: { key, user: 'a' } })
       await one.pins.pin(cid, { scope: b })
       await one.pins.pin(cid, large('first'))
-      await one.pins.unpin(cid, { scope: a })
+      await one.pins.unpin(cid, { scope: a, isAll: true })
       await one.pins.pin(cid, large('second'))
       assert.deepEqual(await one.results(), ['a/ failed'])
       await one.pins.pin(testCid('own'), { scope: a })
       world.isFull = true
       const removals = streamOf([cid, testCid('own')].map(cid => ({ cid, options: null })))
-      const outcomes = await collect(one.changes.change(removals, { scope: a }))
+      const outcomes = await collect(one.changes.change(removals, { scope: a, owner: 'a' }))
       assert.deepEqual(
         outcomes.map(({ fault }) => fault),
         ['overloaded', null]

@@ -74,7 +74,7 @@ suite('a pin', () => {
   })
 
   test('is written with the fields of its schema, in their order', () => {
-    const written = Object.keys(pinToJson({ ...pinFromJson(goPin), version: 7, createdBy: 'ann', matched: ['base'] }))
+    const written = Object.keys(pinToJson({ ...pinFromJson(goPin), version: 7, createdBy: 'ann', matched: ['base'], requestsLeft: 1 }))
     assert.deepEqual(
       written,
       pinFields.map(({ name }) => name)
