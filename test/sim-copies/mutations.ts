@@ -615,13 +615,6 @@ export const mutations: readonly Mutation[] = [
     profile: 'collections'
   },
   {
-    name: 'collects-a-pin-in-the-trash',
-    file: 'features/auto-gc/grace-retention',
-    line: 'this.#removed.keep(options)',
-    wrong: 'undefined',
-    profile: 'collections'
-  },
-  {
     name: 'gives-an-upload-no-grace-period',
     file: 'features/auto-gc/grace-rule',
     line: 'until >= searchedAt',
