@@ -97,7 +97,7 @@ for (const engine of ['raft', 'etcd'] as const)
         const unpin = async () => {
           // The rollback begins with a read barrier, so these vary which of the two is first.
           for (let barrier = 0; barrier < round % 4; barrier++) await peer(2).name('books', { consistency: 'linearizable' })
-          return peer(2).unpin(cidOf('A'))
+          return peer(2).unpin(cidOf('A'), { isAll: true })
         }
         const ends = await Promise.allSettled([peer(1).rollBackName('books'), unpin()])
         assert.equal(ends.filter(({ status }) => status === 'fulfilled').length, 1, inspect(ends))
