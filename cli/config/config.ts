@@ -362,7 +362,7 @@ export const rows = {
       'admission',
       choice('secret', 'invitation'),
       'secret',
-      'What a new peer needs to join: only the secret of the cluster, or also an invitation (flotilla peers add). Invitations are required as soon as one running member requires them.'
+      'What a new peer needs to join: only the secret of the cluster, or also an invitation (flotilla peers add). Invitations are required as soon as one running member requires them, or the cluster has made one. Only "flotilla config set" overrides that.'
     ),
     demoteSilentVoters: row(
       'demote_silent_voters',

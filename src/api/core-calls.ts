@@ -33,7 +33,7 @@ export const coreCalls: Declarations<CoreApi> = {
   // ---- pins ----
 
   pin: { route: null, optionsAt: 1, right: 'pin', customers: 'filtered', isSigned: true },
-  unpin: { route: null, optionsAt: 1, right: 'pin', customers: 'scoped', isSigned: true },
+  unpin: { route: null, optionsAt: 1, right: 'pin', customers: 'scoped', isSigned: true, takesRight: true },
   changePins: { route: null, optionsAt: 1, right: 'pin', customers: 'scoped', isSigned: true, hasEndlessInput: true },
   allocations: { route: null, optionsAt: 0, right: 'read', customers: 'filtered' },
   pinPages: { route: null, optionsAt: 0, right: 'read', customers: 'filtered' },

@@ -37,6 +37,7 @@ import type {
 } from '../types.ts'
 import type { ListOptions, OfOwner, ReadOptions, Scoped, Signed, Staging, UnconfirmedOptions } from './call-options.ts'
 import type { PinPage } from './pin-page.ts'
+import type { Right } from './rights.ts'
 
 export interface CoreApi {
   /** The answering peer. Works at any time, also without a quorum or Kubo. */
@@ -108,9 +109,9 @@ export interface CoreApi {
   pin(target: Cid | IpfsPath, options?: PinCall): Promise<AgreedPin>
 
   /**
-   * Moves requests for `target` into the trash: all that the caller sees, unless it names one, or an owner. With the last request the pin
-   * is removed, and every peer has its Kubo remove it.
-   * @returns the pin with the removed requests
+   * Moves the request that a pin of the same caller makes into the trash, or else those that the options name. With the last request the
+   * pin is removed, and every peer has its Kubo remove it.
+   * @returns the pin with the removed requests, and with `requestsLeft` if it stays
    * @throws ClusterError `not_pinned`, `conflict` if the pin has another version, and as {@link pin}
    */
   unpin(target: Cid | IpfsPath, options?: UnpinCall): Promise<Pin>
@@ -350,9 +351,15 @@ export interface RequestCall {
   readonly seenCreated?: number | undefined
   /** Makes the change one of several roots of a call, which are agreed in batches. Not available over HTTP. */
   readonly turn?: Turn | undefined
+  /** Refuses to remove or replace a customer's request for a caller without a prefix. Not available over HTTP. */
+  readonly sparesCustomers?: boolean | undefined
 }
 
 export interface UnpinCall extends RequestCall, OfOwner, Signed {
+  /** Removes every request that the caller sees. Without a prefix, that needs the right to administer. */
+  readonly isAll?: boolean | undefined
+  /** The caller's right, set by the cluster. Not available over HTTP. Default: `administer` */
+  readonly may?: Right | undefined
   /** Takes back the caller's own pin of a call that has failed. It does not go into the trash. Not available over HTTP. */
   readonly isRollback?: boolean | undefined
 }

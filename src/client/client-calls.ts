@@ -7,7 +7,7 @@
 
 import type { OfOwner, ReadOptions, UnconfirmedOptions } from '../api/call-options.ts'
 import type { ClusterApi } from '../api/cluster-api.ts'
-import type { PinCall, RequestCall, StatusesOptions } from '../api/core.ts'
+import type { PinCall, RequestCall, StatusesOptions, UnpinCall } from '../api/core.ts'
 import {
   type CallerRights,
   type CustomerRemoval,
@@ -37,13 +37,15 @@ import {
   purgeJson,
   type RestoreOptions,
   type RestoreOutcome,
+  requireSelection,
   restoreJson,
   restoreOutcomeJson,
   type TrashedRequest,
   type TrashFilter,
   type TrashQuery,
   trashedJson,
-  trashQueryJson
+  trashQueryJson,
+  type WholeTrash
 } from '../api/trash.ts'
 import type { Block, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../blocks/types.ts'
 import { ClusterError, invalid, isFault } from '../errors.ts'
@@ -171,10 +173,10 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
   }
 
-  override async unpin(target: Cid | IpfsPath, options: RequestChoice & Owner & Abortable = {}): Promise<Pin> {
+  override async unpin(target: Cid | IpfsPath, options: RequestChoice & Owner & Pick<UnpinCall, 'isAll'> & Abortable = {}): Promise<Pin> {
     refuseLocal(options, ['isRollback'])
-    const { request, owner, version, signal } = options
-    const query = queryOf({ version, owner: owner === undefined ? undefined : checkedName(owner, 'owner') })
+    const { request, owner, isAll, version, signal } = options
+    const query = queryOf({ version, all: isAll || undefined, owner: owner === undefined ? undefined : checkedName(owner, 'owner') })
     const call: Call = { method: 'DELETE', query, signal, ...(!isPath(target) && { cid: target }) }
     if (request === undefined && owner === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
     return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
@@ -221,10 +223,8 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     return this.#changeTrash('/trash/restore', { options, body: restoreJson, signal }, restoreOutcomeJson)
   }
 
-  override async *emptyTrash({ signal, ...options }: TrashFilter & Owner & Abortable = {}): AsyncIterable<number> {
-    // Mostly an unset variable.
-    if (Object.keys(options).some(name => name in purgeJson.fields) && Object.values(options).every(value => value === undefined))
-      throw invalid('every filter is undefined: give one a value, or pass no filter to empty the whole trash')
+  override async *emptyTrash({ signal, ...options }: TrashFilter & Owner & WholeTrash & Abortable = {}): AsyncIterable<number> {
+    requireSelection(options)
     yield* this.#changeTrash('/trash/empty', { options, body: purgeJson, signal }, purgedJson)
   }
 

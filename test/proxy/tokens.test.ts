@@ -443,7 +443,7 @@ suite('the IPFS proxy', () => {
       for (const path of ['add?help=true', 'add?h', 'add/x', 'add?cid-base=b']) {
         assert.equal((await send(path)).status, 200, path)
         assert.ok((await cluster.pinset()).has(uploaded), path)
-        await cluster.unpin(uploaded)
+        await cluster.unpin(uploaded, { isAll: true })
       }
     }
   })

@@ -192,7 +192,8 @@ function restricted(api: ClusterApi, { author, may, current }: Restrictions): Cl
     else requireValid()
     let args = given
     if (isSigned) args = withOptions(declared, args, options => ({ ...options, author }))
-    if (takesRight) args = withOptions(declared, args, options => ({ ...options, may: current?.().may ?? may }))
+    if (takesRight)
+      args = withOptions(declared, args, options => ({ ...options, may: isRollback(options) ? may : (current?.().may ?? may) }))
     // The casts follow from the types of these calls.
     if (hasEndlessInput && current) args = args.with(0, whileValid(args[0] as AsyncIterable<unknown>, requireValid))
     const answer = invoke(api, name, args)

@@ -14,7 +14,7 @@ import { firstSteps } from './first-steps.ts'
 import { gatewayLink } from './gateway-links.ts'
 import { live, may } from './live.ts'
 import { isUnreachable } from './member-state.ts'
-import { affectsOthers, describeOwners, ownerField, ownersOfRow } from './owners.ts'
+import { describeOwners, effectOfAll, ownerField, ownersOfRow, requestsIn } from './owners.ts'
 import type { Page } from './page.ts'
 import { copiesDialog, recoverPins } from './pin-changes.ts'
 import { IndexedPinList } from './pin-list.ts'
@@ -362,22 +362,23 @@ export class PinsPage implements Page {
       this.#selected.clear()
       this.#drawSelection()
     }
+    const effect = this.#unpinEffect(pins)
     this.#selectionBar.hidden = pins.length === 0
     update(this.#selectionBar, [
       h('span', `${plural(pins.length, 'pin')} selected`),
       actionButton('Try again', () => void recoverPins(pins).then(done)),
       actionButton('Copies…', () => copiesDialog(pins, { owner: this.#owner, onDone: () => void this.#reload().then(done) })),
       actionButton('Unpin', () => this.#unpin(pins)),
+      this.#owner === undefined && effect && actionButton('Unpin for all', () => this.#unpin(pins, { isAll: true })),
       button('Cancel', done),
-      h('p', { role: 'status' }, this.#unpinEffect(pins))
+      h('p', { role: 'status' }, effect)
     ])
   }
 
-  /** Whom Unpin affects. Empty if that is only the user. */
+  /** Whom the buttons for unpinning affect. Empty if that is only the user. */
   #unpinEffect(pins: readonly ShownPin[]): string {
     if (this.#owner !== undefined) return `Unpin removes only the requests of ${sanitize(this.#owner, 60)}`
-    const owners = pins.map(ownersOfRow)
-    return owners.some(affectsOthers) ? `Unpin removes ${pins.length === 1 ? 'it' : 'them'} for ${describeOwners(...owners)}` : ''
+    return effectOfAll(pins.flatMap(requestsIn), pins.map(ownersOfRow))
   }
 
   #drawSelection(): void {
@@ -385,7 +386,7 @@ export class PinsPage implements Page {
     this.#drawRows(() => true)
   }
 
-  #unpin(pins: readonly ShownPin[]): void {
+  #unpin(pins: readonly ShownPin[], { isAll = false } = {}): void {
     for (const { cid } of pins) this.#removed.add(cid)
     this.#selected.clear()
     this.#drawSelection()
@@ -394,9 +395,7 @@ export class PinsPage implements Page {
       this.#drawSelection()
       void this.#reload()
     }
-    const owner = this.#owner
-    const shownOwners = owner !== undefined || live.isRestricted ? undefined : pins.flatMap(pin => ownersOfRow(pin).names)
-    void unpin(pins, { owner, shownOwners, onKept })
+    void unpin(pins, { owner: this.#owner, isAll, shownOwners: pins.flatMap(pin => ownersOfRow(pin).names), onKept })
   }
 
   #onKey(event: KeyboardEvent): void {
@@ -428,11 +427,8 @@ export class PinsPage implements Page {
     event.preventDefault()
   }
 
-  /** A pin of others is only selected at first, so that the selection bar says whom the next Delete affects. */
   #onDelete(focused: ShownPin): void {
-    if (this.#selected.size > 0) this.#unpin([...this.#selected.values()])
-    else if (this.#owner === undefined && affectsOthers(ownersOfRow(focused))) this.#toggle(focused)
-    else this.#unpin([focused])
+    this.#unpin(this.#selected.size > 0 ? [...this.#selected.values()] : [focused])
   }
 
   #drawRecentPins(): void {

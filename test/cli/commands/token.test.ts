@@ -80,7 +80,7 @@ test('rm --with-pins asks at a terminal, and removes nothing unless the answer i
   assert.deepEqual([(await cluster.pinset()).size, (await cluster.token('ann')).isRemoving], [1, false])
   assert.match(
     await answered('y'),
-    /was removed with 1 pin\..*trash restore --name-prefix 'ann'\\''s ' --since \S+ --until \S+\.\d{3}Z.*deleted by the next garbage collection/s
+    /was removed with 1 pin\..*trash restore --name-prefix 'ann'\\''s ' --since \S+ --until \S+\.\d{3}Z.*keep the content for a day/s
   )
   assert.deepEqual([(await cluster.pinset()).size, await cluster.tokens()], [0, []])
 })
@@ -96,8 +96,9 @@ test('rm --with-pins names the sites that go offline, and the commands that it p
   const before = await sites()
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
-  const { out, err } = await run('token', 'rm', 'ann', '--with-pins')
-  assert.match(err, /^Warning: this takes 2 names offline without a confirmation/)
+  assert.match((await run('token', 'rm', 'ann', '--with-pins')).err, /this takes 2 names offline: add --yes/)
+  assert.deepEqual(await sites(), before)
+  const { out, err } = await run('token', 'rm', 'ann', '--with-pins', '--yes')
   assert.deepEqual(out.match(/.+(?= is offline)/g), ['ann/mirror (mirror.example)', 'ann/shop (shop.example)'])
   for (const [, words = ''] of err.matchAll(/: flotilla (.*)/g)) await run(...words.replaceAll("'", '').split(' '))
   assert.deepEqual(await sites(), before)
