@@ -82,7 +82,7 @@ test('health advises to restart a Kubo whose database refuses writes after its d
   )
   await writeFile(join(disk, 'filler'), '')
 
-  const { cid } = await create({ url: proxy }).add('after the disk was full')
+  const { cid } = await create({ url: proxy }).add('after the disk was full', { headers: { 'X-Flotilla-Wait': 'committed' } })
 
   await until('health says so', async () =>
     /peer-1 has a Kubo that fails to store pins.*restart/.test((await client.overview()).problems.join())

@@ -130,9 +130,9 @@ export class CommandAnswer {
 }
 
 /** Sends an error as JSON with the fields `Message`, `Code` and `Type`. Kubo's clients can show only errors in this form. */
-export function sendFailure(response: ResponseWriter, error: unknown): void {
+export function sendFailure(response: ResponseWriter, error: unknown, cors: readonly Header[] = []): void {
   const { message, status, kuboCode } = failureOf(error)
-  response.send(status, [['Content-Type', 'application/json']], failureText(message, { format: 'json', kuboCode }))
+  response.send(status, [...cors, ['Content-Type', 'application/json']], failureText(message, { format: 'json', kuboCode }))
 }
 
 /** Sends a refusal as plain text, as Kubo does before it runs a command. */

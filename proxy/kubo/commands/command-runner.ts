@@ -58,6 +58,12 @@ interface Client extends Pick<UploadContext, 'checkEntry'> {
   readonly failover?: MemberRelay | undefined
 }
 
+interface UploadClient extends Client {
+  readonly ports: Ports
+  /** Without these headers, a page could not read why its upload was refused. */
+  readonly cors: readonly Header[]
+}
+
 interface CommandRunnerSettings {
   readonly waitFor: () => ReturnLevel
   readonly keepsTrying: boolean
@@ -127,7 +133,7 @@ export class CommandRunner {
       log
     }
     // Awaited here, because the limit ends with this function.
-    if (command.arguments === 'files') return await this.#upload(exchange, command, context, { ...client, ports, isKuboUp })
+    if (command.arguments === 'files') return await this.#upload(exchange, command, context, { ...client, ports, cors, isKuboUp })
     const kuboHeaders = isKuboUp ? await this.#kuboHeaders.get(authorization) : []
     await this.#answer(exchange, command, context, { kuboHeaders, cors })
   }
@@ -186,7 +192,7 @@ export class CommandRunner {
     original: Exchange,
     command: UploadCommand,
     context: CallContext,
-    client: Client & { readonly ports: Ports; readonly isKuboUp: boolean }
+    client: UploadClient & { readonly isKuboUp: boolean }
   ): Promise<void> {
     const { upstream, uploads } = this.#parts
     const { ports, caller, failover } = client
@@ -215,7 +221,7 @@ export class CommandRunner {
     exchange: Exchange,
     command: UploadCommand,
     context: CallContext,
-    { ports, caller, checkEntry, handOver }: Client & { readonly ports: Ports; readonly handOver: (outage: ClusterError) => boolean }
+    { ports, cors, caller, checkEntry, handOver }: UploadClient & { readonly handOver: (outage: ClusterError) => boolean }
   ): Promise<void> {
     const { uploads } = this.#parts
     const { head } = exchange
@@ -240,7 +246,7 @@ export class CommandRunner {
       }
     } catch (error) {
       if (isFault(error, 'kubo_unreachable') && handOver(error)) return
-      return sendFailure(exchange.response, error)
+      return sendFailure(exchange.response, error, cors)
     }
     // The proxy implements these options itself. With `silent` Kubo would not name the roots. The proxy parses only JSON, and converts it to
     // the client's encoding. With another base, Kubo would name a root as version 1 that it pins as version 0. And Kubo must not

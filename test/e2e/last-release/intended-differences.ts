@@ -4,4 +4,24 @@
  */
 import type { IntendedDifference } from './differences.ts'
 
-export const intendedDifferences: readonly IntendedDifference[] = []
+const tooFewPeers =
+  'not enough peers to allocate CID. Needed at least: 5. Wanted at most: 5. Available candidates: 3. The cluster has 3 peers.'
+const stored =
+  'QmXcDN2fVi42eK2Jm6Wiq8LPwFuQ99SeTNqgrrweK9vh7S is stored, and need not be sent again: pin it before the next garbage collection'
+const upload = 'POST /api/v0/add?replication-min=5&replication-max=5 with node.json'
+const errorLine = (Message: string): string => `body ${JSON.stringify({ Message, Code: 0, Type: 'error' })}`
+
+export const intendedDifferences: readonly IntendedDifference[] = [
+  ...[
+    `proxy uploads: ${upload}`,
+    ...['without keep-alive', 'through nginx', 'through a load balancer'].map(way => `proxy routes: ${upload} ${way}`)
+  ].map(
+    (step): IntendedDifference => ({
+      step,
+      old: ['header x-chunked-output: 1', errorLine(`${tooFewPeers} ${stored}`)],
+      new: [errorLine(tooFewPeers)],
+      type: 'correction',
+      reason: 'The upload was stored before it was refused, and so removed a manual pin of the same content.'
+    })
+  )
+]
