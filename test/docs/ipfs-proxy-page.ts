@@ -47,7 +47,7 @@ export function ipfsProxyPage(): string {
         ['`committed`', 'the pin is agreed. Its content is fetched afterwards.'],
         [
           '`min`',
-          'the pin has its minimum of copies (`replication_factor_min`); with a maximum of -1, also every [available peer](../failures.md#a-peer-is-sick) has one, and at least one. Once a majority of the peers has it too, the others get 5 s more, and a client that leaves removes nothing.'
+          'the pin has its minimum of copies (`replication_factor_min`), and [a second one](../pinning.md#the-number-of-copies); with a maximum of -1, also every [available peer](../failures.md#a-peer-is-sick) has one. Once a majority of the peers has it too, the others get 5 s more, and a client that leaves removes nothing.'
         ],
         ['`available`', 'the pin has its minimum, and every available holder has its copy, however slow it is.'],
         ['`all`', 'all holders have their copies, also those that are sick or cordoned.']
@@ -55,6 +55,7 @@ export function ipfsProxyPage(): string {
     ),
     [
       'Set the level by `flotilla.pin_wait`. Its value `available` also applies to deploys, and to `--wait` and the REST API without a level.',
+      'Its value `committed` does not apply to uploads.',
       'For a single call, use the header `X-Flotilla-Wait: <level>` or the option `flotilla-wait=<level>`; the option takes precedence.',
       'Any other value is refused with status 400.',
       'For many pins, use `committed`, concurrent calls or [an import](../import.md): by default, each call waits for the Kubos.'
@@ -65,7 +66,7 @@ export function ipfsProxyPage(): string {
       '  meanwhile, and an existing one [stays as it was](pins.md). With `flotilla.keep_trying` a new pin stays.',
       '- An upload that Kubo has received completely is finished there, even if its client disconnects. An import that lacks a block is aborted',
       '  a second after its client has left, or after `ipfs_connector.ipfshttp.pin_timeout`.',
-      '- The answer to an upload names a root when the cluster has pinned it; until then Kubo keeps a pin of its own. If a later root fails, the named roots stay pinned.',
+      '- The answer to an upload names a root when it has its copies. If those fail, the pin stays, and gets them later. If a later root fails, the named roots stay pinned.',
       '- Without a majority, calls that change pins fail [within seconds](guarantees.md), and all others work. Without a leader or a state, the status is 503.'
     ].join('\n'),
     '## Calls with many roots',
