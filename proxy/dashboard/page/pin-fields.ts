@@ -1,5 +1,6 @@
 /** The form fields for the options of a pin: name, copies and expiry. */
 
+import { safeCopies } from '../../../src/api/copy-levels.ts'
 import { dayMs, formatDate } from '../../../src/status/format.ts'
 import type { Pin, PinOptions } from '../../../src/types.ts'
 import { labelledField, select } from './components.ts'
@@ -51,10 +52,10 @@ export function copiesChoices(): readonly number[] {
   return cap === null ? [...numbers, -1] : numbers
 }
 
-/** The minimum is one below the chosen maximum, so that one unreachable peer does not leave the pin under-replicated. */
+/** The minimum is one below the chosen maximum, so that one unreachable peer does not leave the pin under-replicated. It is 1 only for one copy. */
 export function replicationOf(chosen: string): Pick<PinOptions, 'replicationMin' | 'replicationMax'> {
   const max = Number(chosen)
   if (chosen === '') return {}
   if (max === -1) return { replicationMin: -1, replicationMax: -1 }
-  return { replicationMin: Math.max(1, max - 1), replicationMax: max }
+  return { replicationMin: Math.max(Math.min(safeCopies, max), max - 1), replicationMax: max }
 }

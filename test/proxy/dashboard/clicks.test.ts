@@ -83,7 +83,7 @@ describe('the dashboard', { skip }, () => {
     await until('it is unpinned', async () => !(await pinOf(testCid(17))))
     await dashboard.press('Undo')
     const pin = await until('it is back', () => pinOf(testCid(17)))
-    assert.deepEqual([pin.name, pin.replicationMin, pin.replicationMax], ['letters/page-17.jpg', 1, 2])
+    assert.deepEqual([pin.name, pin.replicationMin, pin.replicationMax], ['letters/page-17.jpg', 2, 2])
   })
 
   test('a pin is found by its CID as the list shows it', async () => {
