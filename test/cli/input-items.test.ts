@@ -48,6 +48,8 @@ test('what failed is recovered by a pipe from the list of statuses', async () =>
   await cluster.settled()
   const run = (stdin: string, ...words: string[]) => host.run(['--host', server.url, ...words], stdin)
   const failed = await run('', 'status', '--filter', 'error', '--json')
+  assert.equal((await run(failed.out, 'pin', 'recover', '-')).code, 1)
+  cluster.release(second)
   const { code, out } = await run(failed.out, 'pin', 'recover', '-')
   assert.deepEqual([code, out.match(/^baf\w+/gm)], [0, [second]])
 })

@@ -185,7 +185,7 @@ async function reset(min: number, max: number): Promise<void> {
   const { client } = world.peer(0)
   await untilHealthy(world)
   for (const { label } of await Array.fromAsync(client.names())) await client.removeName(label)
-  for (const { cid } of await Array.fromAsync(client.allocations())) await client.unpin(cid)
+  for (const { cid } of await Array.fromAsync(client.allocations())) await client.unpin(cid, { isAll: true })
   await client.changeConfig({ set: { replication_factor_min: `${min}`, replication_factor_max: `${max}` } })
   await settled(world.daemons)
   for (const kubo of world.kubos) await kubo.call('repo/gc?silent=true')

@@ -65,7 +65,7 @@ export const pinRemoveCommand = command({
         json: options.json
       })
     } finally {
-      if (isAll || process.stderr.isTTY) for (const line of await removed.undoLines(client)) noteLine(line)
+      if (isAll || removed.hasOthers || process.stderr.isTTY) for (const line of await removed.undoLines(client)) noteLine(line)
     }
   }
 })
@@ -109,10 +109,13 @@ async function unpin(
 
 /** Remembers the first removals, by which the trash tells when the command began on the clock of the cluster. */
 class RemovedPins {
+  /** Whether a request of a customer, a name or the pinning service was removed. */
+  hasOthers = false
   readonly #cids = new Set<Cid>()
   #requests = 0
 
   add(pin: Pin): Pin {
+    this.hasOthers ||= requestsIn(pin).some(({ id }) => id !== 'base')
     // Calls overlap, so the earliest removal is one of the first few that have ended.
     if (this.#cids.size < 2 * callsMax) this.#cids.add(pin.cid)
     if (this.#cids.has(pin.cid)) this.#requests += requestsOf(pin).length

@@ -52,7 +52,10 @@ export function copiesChoices(): readonly number[] {
   return cap === null ? [...numbers, -1] : numbers
 }
 
-/** The minimum is one below the chosen maximum, so that one unreachable peer does not leave the pin under-replicated. It is 1 only for one copy. */
+/**
+ * The minimum is one below the chosen maximum, so that one unreachable peer does not leave the pin under-replicated. It is 1 only for one
+ * copy, because it lets an upload succeed with one.
+ */
 export function replicationOf(chosen: string): Pick<PinOptions, 'replicationMin' | 'replicationMax'> {
   const max = Number(chosen)
   if (chosen === '') return {}

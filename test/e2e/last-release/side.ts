@@ -142,7 +142,8 @@ export class Side implements AsyncDisposable {
   async clear(): Promise<void> {
     if (!this.process('peer-0').isRunning) return
     const cids = (await this.#lines('/allocations')).map(line => JSON.parse(line).cid)
-    if (cids.length > 0) await this.command(['pin', 'rm', '--yes', ...cids], { peer: 0 })
+    // A release that does not know the option removes all requests anyway.
+    for (const cid of cids) await fetch(`http://127.0.0.1:${this.portOf(0, 'rest')}/pins/${cid}?all=true`, { method: 'DELETE' }).then(answer => answer.text())
     await this.command(['trash', 'empty', '--all', '--yes'], { peer: 0 })
   }
 

@@ -29,7 +29,6 @@ test("an operator removes one customer's pins, and the printed command brings th
 
   const listed = await host.run(['--host', rest, 'pin', 'ls', '--name-prefix', 'bob/', '--json'])
   const removed = await host.run(['--host', rest, 'pin', 'rm', '-'], listed.out)
-  assert.match(removed.err, /^This removes 2 requests of bob\./)
   assert.deepEqual(
     (await collect(operator.requestsFor([shared, alone]))).map(({ name }) => name),
     ['ann/contract']

@@ -83,7 +83,7 @@ describe('the dashboard', { skip }, () => {
     await until('it is unpinned', async () => !(await pinOf(testCid(17))))
     await dashboard.press('Undo')
     const pin = await until('it is back', () => pinOf(testCid(17)))
-    assert.deepEqual([pin.name, pin.replicationMin, pin.replicationMax], ['letters/page-17.jpg', 2, 2])
+    assert.deepEqual([pin.name, pin.replicationMin, pin.replicationMax], ['letters/page-17.jpg', 1, 2])
   })
 
   test('a pin is found by its CID as the list shows it', async () => {
@@ -116,9 +116,8 @@ describe('the dashboard', { skip }, () => {
     await until('both are pinned', async () => (await pinOf(cid))?.name === 'from the page' && pinOf(linked))
   })
 
-  test('a dropped file is uploaded, and shows its copies as they arrive', async () => {
+  test('a dropped file is uploaded once it has its copies, and its row follows them', async () => {
     cluster.hold(uploaded)
-    // The upload is answered only once the Kubo that has received it has the pin.
     cluster.member(0).kubo.faults.delete(`pin/add ${uploaded}`)
     await dashboard.goTo('pins')
     // The reload drops the rows of pins that earlier tests have added.
@@ -126,11 +125,9 @@ describe('the dashboard', { skip }, () => {
     await dashboard.see(/^\d+ pins/)
     await dashboard.drop('photo.jpg', 'some pixels')
     const row = dashboard.page.getByRole('region', { name: 'Just added' })
-    await row
-      .getByText(/fetching/i)
-      .first()
-      .waitFor()
-    assert.equal((await pinOf(uploaded))?.name, 'photo.jpg')
+    await row.getByText('Making copies').waitFor()
+    assert.equal((await until('it is pinned', () => pinOf(uploaded))).name, 'photo.jpg')
+    assert.equal(await row.getByRole('link').count(), 0, 'one copy is no success')
     cluster.release(uploaded)
     await row.getByText('Safe, 3 copies').first().waitFor()
     // The row stays for a minute, and used to keep "Safe" for that long after the copies were lost.
