@@ -1,5 +1,5 @@
 # Built with nothing but the npm registry and Debian. RocksDB is compiled once, here, with the headers that are in the image.
-FROM node:24-bookworm-slim AS build
+FROM node:26-trixie-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends python3 make g++ && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
 COPY package.json package-lock.json ./
@@ -12,7 +12,7 @@ RUN JOBS=max npm_config_build_from_source=true npm_config_nodedir=/usr/local \
     npm install --no-save --save-prod --omit=dev --foreground-scripts rocksdb@5.2.1 && \
     test -f node_modules/rocksdb/build/Release/leveldown.node && node -e "require('rocksdb')"
 
-FROM node:24-bookworm-slim
+FROM node:26-trixie-slim
 WORKDIR /opt/flotilla
 COPY --from=build /build/package.json ./
 COPY --from=build /build/node_modules ./node_modules

@@ -1,13 +1,11 @@
 #!/usr/bin/env sh
 ':' //; _words= _value=; for _word; do case $_value$_word in --json | --no-* | --*=*) ;; -*) _value=: ;; :*) _value= ;; *) _words=$_words$_word/; [ "$_words" = state/ ] || break ;; esac; done; case $_words in daemon/ | backup/ | state/import/) MALLOC_ARENA_MAX=2 exec node --min-semi-space-size=8 --max-semi-space-size=8 "$0" "$@" ;; esac; exec node "$0" "$@"
 /**
- * Starts the command line on a Node.js that can run it: this one, or the one in the dependencies of a checkout. Written in JavaScript that
- * old versions understand. The second line is a command for the shell and a comment for Node.js, because not every `env` can pass options
- * (`-S`).
+ * Starts the command line, or says that this Node.js is too old. The second line is a command for the shell and a comment for Node.js,
+ * because not every `env` can pass options (`-S`).
  */
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import nodeModule from 'node:module'
-import { constants } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
 
@@ -16,7 +14,7 @@ const source = new URL('./main.ts', import.meta.url)
 const isCheckout = existsSync(source)
 const isBundled = !isCheckout || isBundleCurrent()
 /** Exported for the tests, which run further commands in the same process. */
-export const mainUrl = isBundled ? bundled('main.js') : source.href
+export const mainUrl = isBundled ? new URL('../dist/program/main.js', import.meta.url).href : source.href
 /** The arguments without options and their values. Before the command, only `--json` and `--no-json` have none. */
 const command = process.argv
   .slice(2)
@@ -26,13 +24,12 @@ const isBackup = command[0] === 'backup'
 const isLong = isBackup || command[0] === 'daemon' || (command[0] === 'state' && command[1] === 'import')
 /** The modules of Node.js that a peer loads. */
 const neededModules = 'child_process cluster dgram dns/promises fs/promises http2 https perf_hooks tty worker_threads zlib'
-const heapSizes = isLong ? ['--min-semi-space-size=8', '--max-semi-space-size=8'] : []
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
 hideLogins()
-// The sources use `await using`, which Node.js has from version 24 on. The bundle is compiled without it.
-if (major >= 24 || (isBundled && (major === 23 || (major === 22 && minor >= 19)))) await run()
-else if (isCheckout) await runWith(fileURLToPath(new URL('../node_modules/node/bin/node', import.meta.url)))
-else fail(`flotilla needs Node 22.19 or newer; this is ${process.versions.node}`)
+if (Number.parseInt(process.versions.node, 10) >= 26) await run()
+else {
+  console.error(`flotilla needs Node.js 26 or later, and this is ${process.versions.node}`)
+  process.exitCode = 1
+}
 
 /** Every user of a machine sees the arguments of a process. The title overwrites them, and `process.argv` keeps its copy. */
 function hideLogins() {
@@ -67,59 +64,18 @@ function setHeapFlags() {
   setFlagsFromString('--no-allocation-site-pretenuring')
   // A row of the store has two buffers. Freeing them on this thread takes less time than passing them to another one.
   setFlagsFromString('--no-concurrent-array-buffer-sweeping')
-  // Collects young objects also while old ones are marked, as Node 22 does. Otherwise all objects of that time become old. Later versions
-  // of Node.js refuse this flag.
-  if (major === 24) setFlagsFromString('--no-separate-gc-phases')
-  // Young buffers are collected when they have twice this size. With the default of Node 24 that is the limit for all buffers, so a stream
-  // of blocks would cause a full collection every few MiB. The smaller the heap, the earlier that comes.
-  if (major === 24) setFlagsFromString(`--scavenger-max-new-space-capacity-mb=${isBackup ? 2 : 8}`)
   // Started as `node bin.js`, without the sizes, the young generation of a backup would grow to 128 MiB.
-  if (isBackup && !process.execArgv.some(word => heapSizes.includes(word))) setFlagsFromString('--semi-space-growth-factor=1')
+  if (isBackup && !process.execArgv.includes('--max-semi-space-size=8')) setFlagsFromString('--semi-space-growth-factor=1')
 }
 
 async function run() {
   if (isLong) setHeapFlags()
-  if (major < 24) (await import(bundled('disposable-stacks.js'))).addMissingStacks()
   // Types are removed, and files compiled, once and not at every start. The folder belongs to the owner of the checkout: code from a folder
   // that others can write to would run as this user. V8 refuses what was compiled with other options.
   const cache = `../node_modules/.cache/flotilla-${isLong ? 'long' : 'short'}-${process.execArgv.length}`
-  if (isCheckout) nodeModule.enableCompileCache?.(fileURLToPath(new URL(cache, import.meta.url)))
+  if (isCheckout) nodeModule.enableCompileCache(fileURLToPath(new URL(cache, import.meta.url)))
   const { main } = await import(mainUrl)
   // Now, and not at the end, so that daemons that "flotilla up" starts find it.
-  if (isCheckout) nodeModule.flushCompileCache?.()
+  if (isCheckout) nodeModule.flushCompileCache()
   await main(process.argv.slice(2))
-}
-
-/** @param {string} file */
-function bundled(file) {
-  return new URL(`../dist/program/${file}`, import.meta.url).href
-}
-
-/** @param {string} message */
-function fail(message) {
-  console.error(message)
-  process.exitCode = 1
-}
-
-/** @param {string} node */
-async function runWith(node) {
-  if (!existsSync(node))
-    return fail(`a checkout of flotilla needs Node 24 or newer, which "npm ci" brings; this is ${process.versions.node}`)
-  const { spawn } = await import('node:child_process')
-  const child = spawn(node, [...heapSizes, fileURLToPath(import.meta.url), ...process.argv.slice(2)], {
-    stdio: 'inherit',
-    env: { ...(isLong && { MALLOC_ARENA_MAX: '2' }), ...process.env }
-  })
-  const passed = /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'])
-  for (const signal of passed) {
-    process.on(signal, () => {
-      // A terminal sends Ctrl-C to the child too, so it must not be passed on again.
-      const isFromTerminal = (signal === 'SIGINT' || signal === 'SIGQUIT') && process.stdin.isTTY
-      if (!isFromTerminal) child.kill(signal)
-    })
-  }
-  child.on('error', error => fail(`cannot start ${node}: ${error.message}`))
-  child.on('exit', (code, signal) => {
-    process.exitCode = code ?? 128 + constants.signals[signal ?? 'SIGTERM']
-  })
 }

@@ -21,7 +21,7 @@ const { metafile } = await build({
   metafile: true,
   format: 'esm',
   platform: 'node',
-  target: 'node22.19',
+  target: 'node26',
   banner: { js: `/*! Contains parts of undici.\n\n${readFileSync(join(root, 'node_modules/undici/LICENSE'), 'utf8')}*/` },
   plugins: [
     {

@@ -1,6 +1,6 @@
 /**
  * Builds the bundle that `cli/bin.js` starts: the command line, the peer and their packages in a few large files. They start in half the time
- * of the thousand modules that they are made from. Written in JavaScript that old versions of Node.js understand.
+ * of the thousand modules that they are made from.
  *
  * Usage: node cli/bundle.js [FOLDER]; FOLDER is `dist` by default. A bundle that is up to date is left as it is.
  */
@@ -24,7 +24,6 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     // `up` looks for the program of the built-in node in the folder beside its own.
     entryPoints: {
       'program/main': 'cli/main.ts',
-      'program/disposable-stacks': 'src/runtime/disposable-stacks.ts',
       'built-in-node/main': 'cli/up/built-in-node/main.ts'
     },
     outdir: folder,
@@ -35,7 +34,7 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     metafile: true,
     format: 'esm',
     platform: 'node',
-    target: 'node22.19',
+    target: 'node26',
     // Names stay as they are, for stack traces, which also need short lines.
     minifyWhitespace: true,
     minifySyntax: true,
@@ -46,7 +45,7 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     external: ['classic-level'],
     plugins: [builtins(), parts(), latePackages(), smaller()]
   })
-  for (const { path, text } of outputFiles) replace(path, withoutStaleErrors(text))
+  for (const { path, text } of outputFiles) replace(path, text)
   replace(join(folder, 'program/metafile.json'), JSON.stringify({ outputs: metafile.outputs }))
   const made = new Set(outputFiles.map(({ path }) => path))
   for (const name of readdirSync(join(folder, 'program'))) {
@@ -201,17 +200,4 @@ function smaller() {
       )
     }
   }
-}
-
-/**
- * esbuild 0.28 compiles `using` to a `try` whose error is kept in a `var`, and never resets that. In a loop that catches the error of one
- * pass, every later pass would throw it again. So the flag is cleared where it is read.
- * @param {string} code
- */
-function withoutStaleErrors(code) {
-  return code.replace(/__callDispose\(([^)]*)\)/g, (call, parameters) => {
-    const [stack, error, hasError = ''] = parameters.replace(/\s/g, '').split(',')
-    if (!/^_hasError\d*$/.test(hasError)) throw new Error(`esbuild has changed how it compiles "using": ${call}`)
-    return `__callDispose(${stack},${error},${hasError}&&(${hasError}=false,true))`
-  })
 }

@@ -1,4 +1,4 @@
-/** What npm installs: compiled, without the sources, and started by its own bin, on this Node.js and on the oldest that the package promises. */
+/** What npm installs: compiled, without the sources, and started by its own bin. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
@@ -13,7 +13,6 @@ import { declarationsIn } from './released/declarations.ts'
 import { testCid } from './support/cids.ts'
 import { DaemonProcess } from './support/daemon-process.ts'
 import { FakeKubo } from './support/fake-kubo.ts'
-import { oldestNode } from './support/oldest-node.ts'
 import { type InstalledPackage, installPackage } from './support/package.ts'
 import { releasePrograms } from './support/release-programs.ts'
 import { openTestServer } from './support/rest.ts'
@@ -24,11 +23,7 @@ import { until } from './support/until.ts'
 // Covers: cli/bundle-licences.js, proxy/dashboard/bundle.js, .npmrc
 
 const run = promisify(execFile)
-const oldest = await oldestNode()
-const nodes = [
-  [`Node ${process.versions.node}`, { path: process.execPath }],
-  [`the oldest Node, ${oldest.version}`, oldest.program]
-] as const
+const node = process.execPath
 
 describe('the package', () => {
   let installed: InstalledPackage
@@ -133,77 +128,63 @@ describe('the package', () => {
     assert.deepEqual(found, ['1.ts:4', '1.ts:5', '1.ts:6'], errors)
   })
 
-  for (const [name, program] of nodes) {
-    describe(`on ${name}`, { skip: 'missing' in program && program.missing }, () => {
-      const node = 'path' in program ? program.path : ''
+  test('its program prints its version', async () => {
+    const { stdout } = await run(node, [installed.program, '--version'])
+    assert.equal(stdout.trim(), installed.manifest.version)
+  })
 
-      test('its program prints its version', async () => {
-        const { stdout } = await run(node, [installed.program, '--version'])
-        assert.equal(stdout.trim(), installed.manifest.version)
-      })
+  test('its client is there for modules of both kinds', async () => {
+    const use = `new FlotillaClient({ address: '/ip4/127.0.0.1/tcp/1' }).id().catch(({ code }) => console.log(code))`
+    for (const words of [
+      ['--input-type=module', '-e', `import { FlotillaClient } from 'flotilla'; ${use}`],
+      ['--input-type=commonjs', '-e', `const { FlotillaClient } = require('flotilla'); ${use}`]
+    ]) {
+      const { stdout } = await run(node, words, { cwd: installed.folder })
+      assert.equal(stdout, 'peer_unreachable\n')
+    }
+  })
 
-      test('its client is there for modules of both kinds', async () => {
-        const use = `new FlotillaClient({ address: '/ip4/127.0.0.1/tcp/1' }).id().catch(({ code }) => console.log(code))`
-        for (const words of [
-          ['--input-type=module', '-e', `import { FlotillaClient } from 'flotilla'; ${use}`],
-          ['--input-type=commonjs', '-e', `const { FlotillaClient } = require('flotilla'); ${use}`]
-        ]) {
-          const { stdout } = await run(node, words, { cwd: installed.folder })
-          assert.equal(stdout, 'peer_unreachable\n')
-        }
-      })
-
-      test('its client works in a bundle of either kind, without settings for the bundler', async () => {
-        await using server = await openTestServer(await testCluster())
-        const cid = testCid(1)
-        const contents = `import { FlotillaClient } from 'flotilla'
+  test('its client works in a bundle of either kind, without settings for the bundler', async () => {
+    await using server = await openTestServer(await testCluster())
+    const cid = testCid(1)
+    const contents = `import { FlotillaClient } from 'flotilla'
           new FlotillaClient({ address: '${server.url}' }).pin('${cid}').then(pin => console.log(pin.cid))`
-        for (const [format, file] of [['esm', 'app.mjs'] as const, ['cjs', 'app.cjs'] as const]) {
-          const outfile = join(installed.folder, file)
-          const stdin = { contents, resolveDir: installed.folder }
-          const { warnings } = await build({ stdin, outfile, bundle: true, platform: 'node', format })
-          assert.deepEqual(warnings, [])
-          assert.equal((await run(node, [outfile])).stdout, `${cid}\n`, format)
-        }
-      })
+    for (const [format, file] of [['esm', 'app.mjs'] as const, ['cjs', 'app.cjs'] as const]) {
+      const outfile = join(installed.folder, file)
+      const stdin = { contents, resolveDir: installed.folder }
+      const { warnings } = await build({ stdin, outfile, bundle: true, platform: 'node', format })
+      assert.deepEqual(warnings, [])
+      assert.equal((await run(node, [outfile])).stdout, `${cid}\n`, format)
+    }
+  })
 
-      test('a peer is made, starts, pins, reports the status, serves the dashboard, and stops', async () => {
-        await using kubo = await FakeKubo.start()
-        const anywhere = '/ip4/127.0.0.1/tcp/0'
-        const folder = await mkdtemp(join(installed.folder, 'peer-'))
-        const variables = {
-          ...process.env,
-          FLOTILLA_PATH: folder,
-          CLUSTER_LISTENMULTIADDRESS: anywhere,
-          CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: anywhere,
-          CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: anywhere,
-          CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: anywhere,
-          CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.api
-        }
-        const flotilla = async (...words: string[]) => (await run(node, [installed.program, ...words], { env: variables })).stdout
-        await flotilla('init')
-        await using daemon = new DaemonProcess([node, installed.program, 'daemon'], { env: variables })
-        const [rest] = JSON.parse(await daemon.logs('ready')).rest
-        const host = ['--host', rest]
-        const cid = testCid(1)
-        assert.equal(await flotilla(...host, 'pin', 'add', '--wait', cid), `${cid}  pinned by 1 peer\n`)
-        await until('its copy is counted', async () => /1 pin agreed[\s\S]*Nothing is wrong/.test(await flotilla(...host, 'status')))
-        assert.equal(JSON.parse(await flotilla(...host, 'state', 'export')).cid, cid)
-        const page = await fetch(`${urlOf(socketAddressOf(rest))}/webui/app.js`)
-        assert.match(page.headers.get('content-type') ?? '', /^text\/javascript/, await page.text())
-        assert.equal(await daemon.stop(), 0, daemon.output)
-        assert.equal(JSON.parse(await flotilla('state', 'export', '--offline')).cid, cid)
-      })
-    })
-  }
-})
-
-test('a checkout finds the Node.js among its dependencies where the one that starts it is too old', {
-  skip: 'missing' in oldest.program && oldest.program.missing
-}, async () => {
-  const node = 'path' in oldest.program ? oldest.program.path : ''
-  const { stdout } = await run(node, [resolve(import.meta.dirname, '../cli/bin.js'), 'pin', '--help'])
-  assert.match(stdout, /pin add/)
+  test('a peer is made, starts, pins, reports the status, serves the dashboard, and stops', async () => {
+    await using kubo = await FakeKubo.start()
+    const anywhere = '/ip4/127.0.0.1/tcp/0'
+    const folder = await mkdtemp(join(installed.folder, 'peer-'))
+    const variables = {
+      ...process.env,
+      FLOTILLA_PATH: folder,
+      CLUSTER_LISTENMULTIADDRESS: anywhere,
+      CLUSTER_RESTAPI_HTTPLISTENMULTIADDRESS: anywhere,
+      CLUSTER_IPFSPROXY_LISTENMULTIADDRESS: anywhere,
+      CLUSTER_PINSVCAPI_HTTPLISTENMULTIADDRESS: anywhere,
+      CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.api
+    }
+    const flotilla = async (...words: string[]) => (await run(node, [installed.program, ...words], { env: variables })).stdout
+    await flotilla('init')
+    await using daemon = new DaemonProcess([node, installed.program, 'daemon'], { env: variables })
+    const [rest] = JSON.parse(await daemon.logs('ready')).rest
+    const host = ['--host', rest]
+    const cid = testCid(1)
+    assert.equal(await flotilla(...host, 'pin', 'add', '--wait', cid), `${cid}  pinned by 1 peer\n`)
+    await until('its copy is counted', async () => /1 pin agreed[\s\S]*Nothing is wrong/.test(await flotilla(...host, 'status')))
+    assert.equal(JSON.parse(await flotilla(...host, 'state', 'export')).cid, cid)
+    const page = await fetch(`${urlOf(socketAddressOf(rest))}/webui/app.js`)
+    assert.match(page.headers.get('content-type') ?? '', /^text\/javascript/, await page.text())
+    assert.equal(await daemon.stop(), 0, daemon.output)
+    assert.equal(JSON.parse(await flotilla('state', 'export', '--offline')).cid, cid)
+  })
 })
 
 test('its program starts by itself where `env` passes on one word only, as that of BusyBox', async () => {

@@ -16,13 +16,6 @@ import { allTestFiles, clockFor, isExclusive, needsOwnProcess, runsDaemons, sour
 import { branchFiles, budgetRemarks, budgets, quickFiles, relatedFiles, smokeTest } from './support/test-selection.ts'
 import { readTimes, recordTimes } from './support/test-times.ts'
 
-if (Number.parseInt(process.versions.node, 10) < 24) {
-  console.error(
-    `The tests need Node 24 or newer, and this is ${process.versions.node}: run them by "npm test" after "npm ci", which brings Node 24.`
-  )
-  process.exit(1)
-}
-
 const { patterns, ...flags } = await Promise.try(() =>
   readRunOptions(process.argv.slice(2), { root, cwd: process.env.INIT_CWD ?? process.cwd() })
 ).catch(error => exitWith(`${messageOf(error)}\n\n${usage}`))

@@ -194,7 +194,7 @@ async function* pinsWithoutCopy(
 }
 
 async function* pinsWith(cluster: Pick<ClusterApi, 'findPins'>, shortage: ShortageKind, { signal }: Abortable): AsyncIterable<Pin> {
-  for (let cursor: string | null | undefined; cursor !== null; ) {
+  for (let cursor: string | null | undefined; cursor !== null;) {
     const page: PinsPage = await cluster.findPins({ shortage, limit: pageLimitMax, cursor, signal })
     yield* page.pins
     cursor = page.next

@@ -184,7 +184,7 @@ class Filler {
     })
     // A pin that was renewed since still needs its content.
     for (const job of jobs) if (!job.wasAgreed && hasPinExpired(job.root, clock.wallMs())) end(job, 'expired', 'it has expired')
-    for (let open = jobs.filter(job => isOpen(job) && job.root.type !== 'meta-pin'); open.length > 0; ) {
+    for (let open = jobs.filter(job => isOpen(job) && job.root.type !== 'meta-pin'); open.length > 0;) {
       await this.#place(open)
       await this.#send(open.filter(isOpen))
       open = open.filter(job => isOpen(job) && this.#failed.has(job.peer as PeerId)) // `#place` has ended those without a peer

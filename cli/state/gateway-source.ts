@@ -151,7 +151,7 @@ async function* merged<T>(streams: readonly AsyncGenerator<T, void, undefined>[]
   }
   streams.forEach(pull)
   try {
-    for (let open = streams.length; open > 0; ) {
+    for (let open = streams.length; open > 0;) {
       if (ready.length === 0) await wakeup.reset()
       for (const { stream, next } of ready.splice(0)) {
         const { done, value } = await next

@@ -252,7 +252,7 @@ async function whenReady(
   await using client = new FlotillaClient({ address })
   const log = join(layout.folder, 'log')
   let needsLogin = false
-  for (let why = ''; ; ) {
+  for (let why = ''; ;) {
     if (child && !child.isRunning) throw cannotStart(`${layout.name} did not start: see ${log}`)
     if (signal.aborted && !needsLogin)
       throw cannotStart(`${layout.name} was not ready within ${startMs / 1_000} s.${why && ` It says: ${why}`} See ${log}`)

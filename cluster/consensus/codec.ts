@@ -219,7 +219,7 @@ function flagsOf(message: Message): number {
 function entriesFrom(data: Buffer, previous: { readonly previousIndex: number; readonly previousTerm: number }): Entry[] {
   const entries: Entry[] = []
   let { previousIndex: index, previousTerm: term } = previous
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     const { entry, end } = entryAt(data, at)
     check(entry.index === ++index && entry.term >= term, 'entries do not follow each other')
     term = entry.term

@@ -37,7 +37,7 @@ export class PendingPins {
   get(cid: Cid): Pending | undefined {
     if (this.size === 0) return undefined
     const wanted = cidBytes(cid)
-    for (let low = 0, high = this.size; low < high; ) {
+    for (let low = 0, high = this.size; low < high;) {
       const middle = (low + high) >> 1
       const start = this.#starts[middle] ?? 0
       const order = this.bytes.compare(wanted, 0, wanted.length, start + headerBytes, this.#endOf(start))

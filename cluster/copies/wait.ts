@@ -88,7 +88,7 @@ export async function* waitForCopies(parts: WaitParts, cid: Cid, options: WaitOp
   const poll = async (peer: PeerId, pin: Pin) => {
     const { signal } = limit
     // A new pin is queued or being fetched everywhere. So the first answer is already a change, and often the last one.
-    for (let known = notStarted; !signal.aborted; ) {
+    for (let known = notStarted; !signal.aborted;) {
       const copy = await view.copy(peer, pin, { known, waitMs: ignoresProgress ? quietPollMs : progressMs, ignoresProgress, signal })
       // An answer can arrive right after the end, when nothing would resolve `consumed` any more.
       if (signal.aborted) return

@@ -41,7 +41,7 @@ export class PeerReader {
     try {
       if (accepts === undefined) return await this.#read(query, { signal })
       const found: ClusterEvent[] = []
-      for (let { below } = query; found.length < query.limit; ) {
+      for (let { below } = query; found.length < query.limit;) {
         const page = await this.#read({ limit: pageMax, below }, { signal })
         found.unshift(...page.filter(accepts))
         if (page.length < pageMax) break

@@ -75,7 +75,7 @@ export class HungDiskDetector {
     let isAnswered = false
     const woken = lookup.then(() => void (isAnswered = true))
     const startMs = clock.monotonicMs()
-    for (let sinceMs = startMs; clock.monotonicMs() - sinceMs < hungLookupMs; ) {
+    for (let sinceMs = startMs; clock.monotonicMs() - sinceMs < hungLookupMs;) {
       await sleepUnlessWoken(clock, listingPollMs, { woken, signal })
       if (isAnswered) return false
       if (await this.#mayBeListing(clock.monotonicMs() - startMs, signal).catch(() => true)) sinceMs = clock.monotonicMs()

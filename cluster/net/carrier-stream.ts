@@ -41,7 +41,7 @@ export class CarrierStream extends Duplex {
   attach(socket: TLSSocket): void {
     this.#socket = socket
     socket.setNoDelay(true).setKeepAlive(true, keepAliveMs)
-    socket.on('data', bytes => this.receive(bytes))
+    socket.on('data', (bytes: Buffer) => this.receive(bytes))
     socket.on('error', error => this.#onClosed(error)).once('close', () => this.#onClosed())
     this.#onAttached?.(socket)
   }
@@ -102,7 +102,7 @@ export class CarrierStream extends Duplex {
 
   /** Takes what the connection has decrypted. `bytes` need to be valid only during the call. */
   receive(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length && !this.#hasEndArrived && !this.destroyed; ) {
+    for (let at = 0; at < bytes.length && !this.#hasEndArrived && !this.destroyed;) {
       if (this.#missingBytes === 0) {
         this.#receiveLength(bytes.readUInt8(at++))
         continue

@@ -189,7 +189,7 @@ export class PeerRemoval {
     if (last.count === 0) return
     if (!last.isKnown) refuseFor(peer, last, copies)
     await this.#vacate(peer, { signal })
-    for (let progressMs = clock.monotonicMs(); last.count > 0; ) {
+    for (let progressMs = clock.monotonicMs(); last.count > 0;) {
       await clock.sleep(pollMs, { signal })
       const next = await lastCopies(peer, options)
       if (next.count < last.count) progressMs = clock.monotonicMs()

@@ -245,7 +245,7 @@ export class BulkChanges {
   async #proposeWithRetry(operation: PinOperation, { signal }: Abortable): Promise<Result> {
     const { pins, clock } = this.#parts
     const bytes = encodeOperation(operation)
-    for (const sinceMs = clock.monotonicMs(); ; ) {
+    for (const sinceMs = clock.monotonicMs(); ;) {
       try {
         return (await pins.agree(operation, { signal, bytes })).result
       } catch (error) {

@@ -192,7 +192,7 @@ export class ExportImport {
   async #mergeExisting(pins: readonly Pin[], options: MergeOptions): Promise<Omit<Tally, 'added' | 'unchanged'>> {
     const { pinset, candidates, completeHolders, prefixOf } = this.#parts
     const changed = { replaced: 0, extended: 0, keptExpiry: 0 }
-    for (let open = pins; open.length > 0; ) {
+    for (let open = pins; open.length > 0;) {
       options.signal.throwIfAborted()
       const present = await Promise.all(open.map(({ cid }) => pinset.get(cid)))
       const merges = open.map((given, at) => present[at] && importedPin(present[at], given, { existing: options.existing, prefixOf }))

@@ -199,7 +199,7 @@ export class Executor {
     if (knownName === undefined && held.name === '' && name !== '' && (await names.areHidden({ signal })))
       knownName = eitherName('', nameInKubo(name))
     // A newer version of the pin may arrive while the record is written. Write it again then.
-    for (let written: Wanted | null = null; attempt.isCurrent() && attempt.operation().pin !== written; ) {
+    for (let written: Wanted | null = null; attempt.isCurrent() && attempt.operation().pin !== written;) {
       written = attempt.operation().pin
       const isOurs = record?.isOurs || this.#settings.takesOver || attempt.operation().isAdopted
       const after = {

@@ -38,7 +38,7 @@ export class ListedPins {
     if (bucket === undefined) return false
     if (!bucket.isSorted) bucket.hashes.subarray(0, bucket.size).sort()
     bucket.isSorted = true
-    for (let low = 0, high = bucket.size; low < high; ) {
+    for (let low = 0, high = bucket.size; low < high;) {
       const middle = (low + high) >> 1
       const found = bucket.hashes[middle] ?? 0
       if (found === hash) return true

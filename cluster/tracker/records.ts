@@ -280,7 +280,7 @@ export class Records {
 
   /** Like {@link update}, but reads a record again if another writer has changed it meanwhile. Use it if no sweep would repeat the change. */
   async updateAll(cids: readonly Cid[], change: Updater, options?: WriteOptions): Promise<void> {
-    for (let left = cids; left.length > 0; ) left = await this.update(left, change, options)
+    for (let left = cids; left.length > 0;) left = await this.update(left, change, options)
   }
 
   /**

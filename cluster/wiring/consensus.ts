@@ -14,8 +14,7 @@ import type { Foundation } from './foundation.ts'
 
 /** The engines begin in different ways: peers that agree among themselves have to find each other first. */
 export type Engine =
-  | { readonly type: 'raft'; readonly consensus: RaftConsensus }
-  | { readonly type: 'etcd'; readonly consensus: EtcdConsensus }
+  { readonly type: 'raft'; readonly consensus: RaftConsensus } | { readonly type: 'etcd'; readonly consensus: EtcdConsensus }
 
 export type ConsensusParts = ReturnType<typeof buildConsensus>
 

@@ -192,7 +192,7 @@ export class RequestSlots implements Disposable {
     }
     this.#admit()
     // Whoever may still go on now lacks only a slot.
-    for (let next = this.#next(); next !== undefined && this.#cutOffFor(next, nowMs); ) next = this.#next()
+    for (let next = this.#next(); next !== undefined && this.#cutOffFor(next, nowMs);) next = this.#next()
     for (const { waiting } of this.#queued)
       for (const request of waiting.filter(one => nowMs - one.sinceMs >= waitMs)) this.#refuse(request)
     if (this.#accounts.size === 0) this[Symbol.dispose]()

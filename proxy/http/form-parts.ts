@@ -28,7 +28,7 @@ export class FormParts {
 
   read(received: Buffer): void {
     const bytes = this.#tail.length === 0 ? received : Buffer.concat([this.#tail, received])
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const wanted = this.#isInHead ? endOfHead : this.#delimiter
       const found = bytes.indexOf(wanted, at)
       const begun = found === -1 ? bytes.indexOf(carriageReturn, Math.max(at, bytes.length - wanted.length + 1)) : found

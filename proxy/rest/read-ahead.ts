@@ -54,7 +54,7 @@ export class ReadAhead implements AsyncIterable<Uint8Array>, Disposable {
   async fill(): Promise<void> {
     this.#isFilling = true
     this.#reading ??= this.#read()
-    for (let wanted = 0; this.#end === undefined && this.#bytes >= wanted; ) {
+    for (let wanted = 0; this.#end === undefined && this.#bytes >= wanted;) {
       wanted = this.#bytes + fast.bytes
       await Promise.race([this.#reading, sleep(fast.perMs, undefined, { ref: false })])
     }
@@ -104,7 +104,7 @@ export class ReadAhead implements AsyncIterable<Uint8Array>, Disposable {
 
   async #untilNextIsNeeded(): Promise<void> {
     const { bytesMax, totalBytesMax, stallMs } = this.#limits
-    for (let sinceMs = performance.now(); this.#end === undefined && this.#chunks.length > 0; ) {
+    for (let sinceMs = performance.now(); this.#end === undefined && this.#chunks.length > 0;) {
       if (!this.#response.writableNeedDrain && !this.#isFilling) sinceMs = performance.now()
       else if (this.#bytes < bytesMax && totalBytes < totalBytesMax) return
       else if (performance.now() - sinceMs >= stallMs) {

@@ -55,7 +55,7 @@ export function linksOf({ cid, bytes }: Block): readonly Cid[] {
  */
 function cborLinks(bytes: Uint8Array): readonly Cid[] {
   const links: Cid[] = []
-  for (let at = 0, isLink = false; at < bytes.length; ) {
+  for (let at = 0, isLink = false; at < bytes.length;) {
     const { major, argument, start, end } = cborItemAt(bytes, at)
     at = end
     if (isLink && major === cborMajor.bytes) {

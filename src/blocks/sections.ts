@@ -66,7 +66,7 @@ export class SectionReader {
   }
 
   *#split(chunk: Uint8Array): Generator<Uint8Array, void, undefined> {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#partial === undefined) {
         const byte = chunk[at++] ?? 0
         this.#length += (byte & 0x7f) * 128 ** this.#lengthBytes++

@@ -66,7 +66,7 @@ export async function* walk<R extends Root>(
   })()
   const running = new Set<Promise<void>>()
   try {
-    for (let hasRoots = true; ; ) {
+    for (let hasRoots = true; ;) {
       limit.signal.throwIfAborted()
       const round = frontier.take(wantedMax)
       // Roots that are decided at once count too: they wait in memory.

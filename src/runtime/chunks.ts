@@ -51,7 +51,7 @@ export class ChunkWriter {
   }
 
   write(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       this.#buffer ??= spares.pop() ?? Buffer.allocUnsafeSlow(chunkBytes)
       const copied = bytes.copy(this.#buffer, this.#length, at)
       at += copied

@@ -9,7 +9,6 @@ import { fstatSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 
-/** Before Node.js 24.19 the interval and the count are ignored, and ten probes are sent within ten seconds. */
 const keepAlive = { idleMs: 60_000, intervalMs: 10_000, count: 6 } as const
 const checkMs = 10_000
 /** TCP doubles its wait from 0.2 s, so a network that is back within 100 s gets a retransmission before this many checks have passed. */

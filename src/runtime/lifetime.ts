@@ -49,7 +49,7 @@ export class Tasks implements AsyncDisposable {
 
   async #supervise(worker: Worker<unknown>, clock: Pick<Clock, 'sleep' | 'monotonicMs'>): Promise<void> {
     const { signal } = this
-    for (let waitMs = backoffMs; ; ) {
+    for (let waitMs = backoffMs; ;) {
       const startMs = clock.monotonicMs()
       const isDone = await this.#attempt(worker.name, () => runWorker(worker, { clock, signal }))
       if (isDone || signal.aborted) return

@@ -6,8 +6,7 @@ import { parseMultiaddr } from './codec.ts'
 
 /** A TCP endpoint or the path of a Unix socket. `tls` is true if the multiaddress asks for it. */
 type SocketAddress =
-  | { readonly host: string; readonly port: number; readonly tls: boolean }
-  | { readonly path: string; readonly tls: boolean }
+  { readonly host: string; readonly port: number; readonly tls: boolean } | { readonly path: string; readonly tls: boolean }
 
 /**
  * Reads `/ip4|ip6|dns|dns4|dns6/<host>/tcp/<port>`, optionally followed by `/http`, `/https` or `/tls/http`, and `/unix/<path>`.

@@ -1,8 +1,7 @@
 /** The client commands as a user runs them: a process, its two outputs and its exit code. */
 import assert from 'node:assert/strict'
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -14,12 +13,11 @@ import { parseMultiaddr } from '../../src/text/codec.ts'
 import { certificates } from '../support/certificates.ts'
 import { testCid } from '../support/cids.ts'
 import { bin, onTerminal, runner, start } from '../support/command.ts'
-import { changeOverview, failingStream, watchFollows } from '../support/overrides.ts'
+import { changeOverview, failingStream } from '../support/overrides.ts'
 import { peerIds } from '../support/peer-ids.ts'
 import { examplePin } from '../support/pins.ts'
 import { openTestServer } from '../support/rest.ts'
 import { testCluster } from '../support/test-cluster.ts'
-import { until } from '../support/until.ts'
 
 const cid = testCid(1)
 
@@ -341,33 +339,10 @@ suite('the help of every command says what it is for, and what is its own', () =
   }
 })
 
-suite('under a Node that is too old', () => {
-  const oldNode = findOldNode()
-  const skip = oldNode === undefined && 'no Node before 24 on the PATH'
-
-  test('the launcher finds the one of the checkout, and passes on words, outputs and exit code', { skip }, async () => {
-    await using server = await openTestServer(await testCluster())
-    const host = ['--host', server.url]
-    assert.deepEqual(await start(['version', ...host], {}, oldNode), { code: 0, out: `${ownVersion()}\n`, err: '' })
-    assert.deepEqual(await start(['frobnicate'], {}, oldNode), {
-      code: 2,
-      out: '',
-      err: 'flotilla: unknown command: frobnicate: see flotilla --help\n'
-    })
-  })
-
-  test('a signal goes through the launcher to the command', { skip }, async () => {
-    const cluster = await testCluster()
-    await using server = await openTestServer(cluster)
-    const follows = watchFollows(cluster)
-    cluster.hold(cid)
-    const child = spawn(oldNode ?? '', [bin, 'pin', 'add', '--wait', cid, '--host', server.url], { stdio: 'ignore' })
-    await until('the command follows the pin', () => follows.open === 1)
-    child.kill('SIGTERM')
-    const [code] = await once(child, 'exit')
-    assert.equal(code, 128 + 15)
-    await until('the command is gone', () => follows.open === 0)
-  })
+test('a Node.js that is too old is named in one sentence', () => {
+  const older = 'data:text/javascript,Object.defineProperty(process.versions, "node", { value: "24.21.0" })'
+  const { status, stderr } = spawnSync(process.execPath, ['--import', older, bin, 'version'], { encoding: 'utf8' })
+  assert.deepEqual([status, stderr], [1, 'flotilla needs Node.js 26 or later, and this is 24.21.0\n'])
 })
 
 test('a reader that leaves early is no failure', async () => {
@@ -383,13 +358,6 @@ test('a reader that leaves early is no failure', async () => {
   const [code] = await once(child, 'close')
   assert.deepEqual([code, err], [0, ''])
 })
-
-function findOldNode(): string | undefined {
-  const candidates = (process.env.PATH ?? '').split(':').map(folder => join(folder, 'node'))
-  return candidates.filter(existsSync).find(node => {
-    return Number.parseInt(execFileSync(node, ['-p', 'process.versions.node'], { encoding: 'utf8' }), 10) < 24
-  })
-}
 
 test('a balance shows its plan, starts only with --yes in a script, and is stopped', async () => {
   const cluster = await testCluster()

@@ -17,23 +17,18 @@ export function runner(url: string): (...words: string[]) => Promise<Outcome> {
 }
 
 /** Runs a command, if possible in a process that has run others before. */
-export async function start(words: readonly string[], variables: Readonly<Record<string, string>> = {}, node?: string): Promise<Outcome> {
-  const needsOwnProcess =
-    node !== undefined || lasting.includes(words[0] ?? '') || Object.keys(variables).some(name => readAtStart.test(name))
-  if (needsOwnProcess) return startOwnProcess(words, variables, node)
+export async function start(words: readonly string[], variables: Readonly<Record<string, string>> = {}): Promise<Outcome> {
+  const needsOwnProcess = lasting.includes(words[0] ?? '') || Object.keys(variables).some(name => readAtStart.test(name))
+  if (needsOwnProcess) return startOwnProcess(words, variables)
   const { code, out, err } = await runInSharedProcess({ words, env: { PATH: process.env.PATH ?? '', ...variables } })
   return { code, out, err }
 }
 
 /** Runs a command in a new process. */
-export function startOwnProcess(
-  words: readonly string[],
-  variables: Readonly<Record<string, string>> = {},
-  node = process.execPath
-): Promise<Outcome> {
+export function startOwnProcess(words: readonly string[], variables: Readonly<Record<string, string>> = {}): Promise<Outcome> {
   return new Promise(resolve => {
     const env = { PATH: process.env.PATH ?? '', ...variables }
-    execFile(node, [bin, ...words], { env, maxBuffer: 256 << 20 }, (error, out, err) => {
+    execFile(process.execPath, [bin, ...words], { env, maxBuffer: 256 << 20 }, (error, out, err) => {
       resolve({ code: typeof error?.code === 'number' ? error.code : error ? -1 : 0, out, err })
     })
   })

@@ -30,7 +30,7 @@ export const withoutIpfsCluster =
   `ipfs-cluster is not in ${ipfsClusterFolder}: "npm run test:all -- --build" builds it`
 
 /**
- * From source, as in the Dockerfile, because the prebuilt binary aborts on Node 22 and later. Unlike there, it is compiled unoptimised and as
+ * From source, as in the Dockerfile, because the prebuilt binary aborts on this Node.js. Unlike there, it is compiled unoptimised and as
  * one translation unit (RocksDB's "unity build"), which takes two minutes of CPU time in place of fifteen.
  */
 async function buildRocksDb(folder: string): Promise<void> {
@@ -46,8 +46,8 @@ async function buildRocksDb(folder: string): Promise<void> {
   await writeFile(join(library, 'unity.cc'), includes.join(''))
   await writeFile(join(library, 'rocksdb.gyp'), `${gyp.slice(0, sourcesAt)}'sources': ['unity.cc'] }]}\n`)
 
-  // The `node` package contains the headers, which node-gyp would otherwise download.
-  const nodedir = resolve(import.meta.dirname, `../../node_modules/node/node_modules/node-${process.platform}-${process.arch}`)
+  // Node.js is installed with its headers, which node-gyp would otherwise download.
+  const nodedir = resolve(process.execPath, '../..')
   const env = { ...process.env, CXXFLAGS: '-O0 -w', npm_config_build_from_source: 'true', npm_config_nodedir: nodedir }
   await run('npm', ['rebuild', '--prefix', folder, 'rocksdb'], { cwd: folder, env, maxBuffer: 64 << 20 })
   await run(process.execPath, ['-e', 'require("rocksdb")'], { cwd: folder })
@@ -56,7 +56,7 @@ async function buildRocksDb(folder: string): Promise<void> {
 async function buildIpfsCluster(folder: string): Promise<void> {
   const module = 'github.com/ipfs-cluster/ipfs-cluster'
   // "require" in place of "go install", which needs the list of versions, and not every module proxy has it.
-  await writeFile(join(folder, 'go.mod'), `module build\ngo 1.26\nrequire ${module} v${ipfsClusterVersion}\n`)
+  await writeFile(join(folder, 'go.mod'), `module build\ngo 1.27\nrequire ${module} v${ipfsClusterVersion}\n`)
   const commands = ['service', 'ctl'].map(name => `${module}/cmd/ipfs-cluster-${name}`)
   await run('go', ['build', '-mod=mod', '-o', '.', ...commands], { cwd: folder })
 }

@@ -48,7 +48,7 @@ export class FolderTarget implements Target {
       await using handle = await open(join(this.location, name), 'r')
       if (range === undefined) return await handle.readFile()
       const bytes = Buffer.allocUnsafe(range[1] - range[0])
-      for (let length = 0; ; ) {
+      for (let length = 0; ;) {
         const { bytesRead } = await handle.read(bytes, length, bytes.length - length, range[0] + length)
         length += bytesRead
         if (bytesRead === 0 || length === bytes.length) return bytes.subarray(0, length)

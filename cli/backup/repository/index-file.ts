@@ -45,7 +45,7 @@ export function parseIndex(pack: { readonly name: string; readonly bytes: number
   // Reading beyond the end and malformed CIDs throw.
   return tryParse(() => {
     const entries: Entry[] = []
-    for (let [at, packAt] = [magic.length, 0]; at < body.length; ) {
+    for (let [at, packAt] = [magic.length, 0]; at < body.length;) {
       const [offset, size, linksBytes] = [body.readUInt32BE(at), body.readUInt32BE(at + 4), body.readUInt32BE(at + 8)]
       const cidAt = at + numbersBytes
       const linksAt = cidAt + cidLength(body.subarray(cidAt))
@@ -78,7 +78,7 @@ export function packLinks(links: readonly Cid[]): Uint8Array {
 /** @throws Error if they are malformed */
 export function unpackLinks(bytes: Uint8Array): Cid[] {
   const links: Cid[] = []
-  for (let at = 0; at < bytes.length; ) links.push(blockCidOf(bytes.subarray(at, (at += cidLength(bytes.subarray(at))))))
+  for (let at = 0; at < bytes.length;) links.push(blockCidOf(bytes.subarray(at, (at += cidLength(bytes.subarray(at))))))
   return links
 }
 

@@ -44,7 +44,7 @@ export class PartWriter {
   /** Calls may overlap, and keep their order. After a failure all later calls fail. */
   write(content: string | Uint8Array): Promise<void> {
     return (this.#last = this.#last.then(async () => {
-      for (let rest = typeof content === 'string' ? Buffer.from(content) : content; rest.length > 0; ) {
+      for (let rest = typeof content === 'string' ? Buffer.from(content) : content; rest.length > 0;) {
         const fitting = rest.subarray(0, chunkBytes - this.#length)
         this.#chunk.set(fitting, this.#length)
         this.#length += fitting.length

@@ -4,8 +4,7 @@ import type { Cid } from '../../../src/types.ts'
 
 /** One CID in two lists. A pin that came has no `before`, and one that went has no `after`. */
 export type Pair<Before, After> =
-  | { readonly before: Before; readonly after: After | undefined }
-  | { readonly before: undefined; readonly after: After }
+  { readonly before: Before; readonly after: After | undefined } | { readonly before: undefined; readonly after: After }
 
 /** Yields each item of both lists once, in order. If a list is out of order, some pins appear to have gone and come, but none is omitted. */
 export async function* rootPairs<Before extends { readonly cid: Cid }, After extends { readonly cid: Cid }>(

@@ -109,7 +109,7 @@ export class S3Target implements Target {
 
   async *list(folder: string, { signal }: Abortable = {}): AsyncIterable<ListedFile> {
     const prefix = `${this.#settings.prefix}${folder}`
-    for (let token: string | undefined; ; ) {
+    for (let token: string | undefined; ;) {
       const call = { method: 'GET', query: { 'list-type': '2', prefix, ...(token && { 'continuation-token': token }) }, signal } as const
       const answer = await this.#send(call)
       if (answer.status !== 200) throw this.#error(call, answer)

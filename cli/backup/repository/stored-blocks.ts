@@ -174,7 +174,7 @@ export class StoredBlocks implements AsyncDisposable {
     const read = new Map<Cid, Uint8Array>()
     const tried = new Set<string>()
     const nextCopy = ({ cid, copies }: StoredBlock) => copies.find(({ pack }) => pack.file && !tried.has(`${cid} ${pack.name}`))
-    for (let open = blocks; open.length > 0; ) {
+    for (let open = blocks; open.length > 0;) {
       const catalog = this.#catalog
       const copies = open.flatMap(block => nextCopy(block) ?? [])
       let hasVanished = false

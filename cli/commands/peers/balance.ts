@@ -104,7 +104,7 @@ async function followed(client: FlotillaClient, first: BalanceStatus): Promise<B
   let status = first
   let moves: Transfer | undefined
   let loggedMs = performance.now()
-  for (let failures = 0; status.endedAt === null; ) {
+  for (let failures = 0; status.endedAt === null;) {
     const progress = [describeBalance(status), progressOf(status, moves)]
     lines.show(progress)
     if (!process.stderr.isTTY && performance.now() >= loggedMs + loggedProgressMs) {

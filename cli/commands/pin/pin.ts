@@ -150,7 +150,7 @@ async function* searchResults(
   { owner, search, after, before, order, limit = Number.POSITIVE_INFINITY }: PinFilter & { readonly search: string }
 ): AsyncGenerator<Pin, void, undefined> {
   let cursor: string | undefined
-  for (let left = limit; left > 0; ) {
+  for (let left = limit; left > 0;) {
     const { pins, next } = await client.findPins({ owner, search, after, before, order, limit: Math.min(left, pageLimitMax), cursor })
     for (const { size: _, ...pin } of pins) yield pin
     if (next === null) return

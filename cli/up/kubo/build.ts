@@ -26,7 +26,7 @@ export async function buildKubo({ say, signal }: { readonly say: (line: string) 
     // "require" in place of "go get", which needs the list of versions, and not every module proxy has it.
     await writeFile(
       join(folder, 'go.mod'),
-      ['module build', 'go 1.26', `require github.com/ipfs/kubo v${kuboVersion}`, ...replaced, ''].join('\n')
+      ['module build', 'go 1.27', `require github.com/ipfs/kubo v${kuboVersion}`, ...replaced, ''].join('\n')
     )
     await writeFile(join(folder, 'tools.go'), '//go:build tools\npackage tools\nimport _ "github.com/ipfs/kubo/cmd/ipfs"\n')
     const program = join(folder, 'ipfs')

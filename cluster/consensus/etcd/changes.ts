@@ -203,7 +203,7 @@ export class Changes {
     const { metadata } = mirror
     slot.beginTransaction()
     const transaction = this.#transactionOf(slot, group)
-    for (let mayBeApplied = false; ; ) {
+    for (let mayBeApplied = false; ;) {
       let isSent = false
       const onSend = () => {
         // A caller may have been answered that its change will not be made, because it timed out.

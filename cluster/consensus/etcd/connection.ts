@@ -150,7 +150,7 @@ export class EtcdConnection implements Disposable {
     const { stream, session, end, stop } = await this.#open(path, token, signal)
     const frames = new GrpcFrames()
     let answer: Uint8Array | undefined
-    stream.on('data', bytes => {
+    stream.on('data', (bytes: Buffer) => {
       for (const message of frames.add(bytes)) answer = message
     })
     const timer = setTimeout(() => {

@@ -256,7 +256,7 @@ export class Mirror {
       let revision: number | undefined
       let metadata: ClusterMetadata = emptyMetadata
       let access: readonly WatchEvent[] = []
-      for (let asked: KeyRange | undefined = keys.watched; asked !== undefined; ) {
+      for (let asked: KeyRange | undefined = keys.watched; asked !== undefined;) {
         const request = rangeRequest({ ...asked, limit, ...(revision !== undefined && { revision }) })
         const message = await etcd.call(rangeMethod, request, { timeoutMs: pageMs, signal })
         const answer = readRange(message)

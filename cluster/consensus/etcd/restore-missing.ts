@@ -37,7 +37,7 @@ export async function restoreMissing(
 export async function writeGuarded(writes: readonly GuardedWrite[], { etcd, keys, signal }: RestoreParts): Promise<number> {
   let count = 0
   for (const group of groupsOf(writes)) {
-    for (let left = group; left.length > 0; ) {
+    for (let left = group; left.length > 0;) {
       const transaction: Transaction = {
         when: left.map(({ key, changedAt }) => ({ key, changedAt })),
         steps: [newHead(keys), ...left],

@@ -118,7 +118,7 @@ export class Introductions {
     tasks.run('signatures of members', async stop => {
       try {
         // Again if the peer sent another list meanwhile: it may have signed more, and may be gone soon.
-        for (let asked: IndexedConfiguration | undefined; asked !== this.#fetching.get(peer) && !stop.aborted; ) {
+        for (let asked: IndexedConfiguration | undefined; asked !== this.#fetching.get(peer) && !stop.aborted;) {
           asked = this.#fetching.get(peer)
           await this.#fetchSignatures(peer, stop)
         }

@@ -93,7 +93,7 @@ export class Outcomes {
   /** @throws Error for bytes that are no page */
   decode(number: number, row: Uint8Array): void {
     const bytes = Buffer.from(row.buffer, row.byteOffset, row.byteLength)
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + headBytes + bytes.readUInt32BE(at + 9)
       this.set(number * pageSize + bytes.readUInt8(at), { index: readNumber(bytes, at + 1), result: bytes.subarray(at + headBytes, end) })
       at = end

@@ -40,7 +40,7 @@ export function packRows(rows: readonly Row[]): Uint8Array {
 export function unpackRows(packed: Uint8Array): Row[] {
   const view = new DataView(packed.buffer, packed.byteOffset, packed.length)
   const rows: Row[] = []
-  for (let at = 0; at < packed.length; ) {
+  for (let at = 0; at < packed.length;) {
     const value = at + lengthsBytes + view.getUint32(at)
     const end = value + view.getUint32(at + 4)
     if (end > packed.length) throw new Error('a chunk of the state ends within a row')

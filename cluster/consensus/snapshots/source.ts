@@ -182,7 +182,7 @@ export class SnapshotSource {
 
   async #next(transfer: Transfer): Promise<{ readonly rows: readonly Row[]; readonly isLast: boolean }> {
     const rows: Row[] = []
-    for (let freeBytes = this.#limits.chunkBytes; freeBytes > 0; ) {
+    for (let freeBytes = this.#limits.chunkBytes; freeBytes > 0;) {
       if (transfer.left.length === 0) {
         const page = await this.#page(transfer)
         if (page === undefined) return { rows, isLast: true }

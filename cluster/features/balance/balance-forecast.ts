@@ -21,7 +21,7 @@ export function forecast(disks: readonly Disk[], { pins: sample, weight }: Sized
   const scale = weight / repeats
   const pins = Array.from({ length: repeats }, () => sample.map(([pin, bytes]) => ({ pin, bytes: bytes * scale }))).flat()
   const moves: Move[] = []
-  for (let before = -1; moves.length > before; ) {
+  for (let before = -1; moves.length > before;) {
     before = moves.length
     for (const one of pins) {
       const move = one.bytes > 0 ? leveller.moveOf(one.pin, one.bytes) : null

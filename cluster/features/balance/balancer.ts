@@ -412,7 +412,7 @@ export class Balancer {
     const endMs = clock.monotonicMs() + removalMs
     for (const { cid, from } of latest.splice(0)) {
       const pin = await pinset.get(cid)
-      for (let known = notStarted; pin !== undefined && !cancelled.aborted && clock.monotonicMs() < endMs; ) {
+      for (let known = notStarted; pin !== undefined && !cancelled.aborted && clock.monotonicMs() < endMs;) {
         const copy = await view.copy(from, pin, { known, waitMs, signal })
         if (!['pin_queued', 'unpin_queued', 'unpinning'].includes(copy.status)) break
         known = fingerprint(copy)

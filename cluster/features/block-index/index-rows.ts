@@ -271,7 +271,7 @@ function encodeChunk(cids: readonly Uint8Array[]): Uint8Array {
 
 function decodeChunk(value: Uint8Array, limit = Number.POSITIVE_INFINITY): Uint8Array[] {
   const cids: Uint8Array[] = []
-  for (let at = 0; at < value.length && cids.length < limit; ) {
+  for (let at = 0; at < value.length && cids.length < limit;) {
     const end = at + 2 + 256 * (value[at] ?? 0) + (value[at + 1] ?? 0)
     cids.push(value.subarray(at + 2, end))
     at = end

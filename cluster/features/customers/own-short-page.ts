@@ -64,7 +64,7 @@ async function filtered(
 ): Promise<Found> {
   const found: ShownPin[] = []
   const endMs = performance.now() + budgetMs
-  for (let { cursor } = query, size = pageLimitMax; ; ) {
+  for (let { cursor } = query, size = pageLimitMax; ;) {
     const { pins, next } = await page({ ...query, cursor, limit: size })
     const selected = await shortages.select(
       prefix,

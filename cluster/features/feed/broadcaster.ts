@@ -139,7 +139,7 @@ export class Broadcaster implements AsyncDisposable {
     using _checks = clock.every(checkMs, () => this.#check())
     try {
       await this.ready
-      for (let isFull = false; ; ) {
+      for (let isFull = false; ;) {
         if (!isFull) await sleepUnlessWoken(clock, heartbeatMs, { woken, signal })
         woken = this.#changed.reset()
         const [from, to] = [this.#cursor, this.#builder.head]

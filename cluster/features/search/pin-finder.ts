@@ -264,7 +264,7 @@ export class PinFinder {
     const waiting = hits.filter(hit => from === null || order(hit, from) >= 0).sort(order)
     const pins: { readonly pin: Pin; readonly indexKey: Uint8Array }[] = []
     let end = indexKey
-    for (let at = 0; at < waiting.length && pins.length <= limit; ) {
+    for (let at = 0; at < waiting.length && pins.length <= limit;) {
       signal?.throwIfAborted()
       const some: Position[] = []
       // Pins at the same position are read together, because only their CIDs order them.

@@ -151,7 +151,7 @@ export class SearchPinTable {
       counted = part.total
       after = part.next
       const cids = part.cids.filter(cid => matchesCid(pattern, cid))
-      for (let at = 0; at < cids.length; ) {
+      for (let at = 0; at < cids.length;) {
         const some = cids.slice(at, at + limit - pins.length)
         at += some.length
         const agreed = (await Promise.all(some.map(cid => pinset.get(cid)))).flatMap(pin => (pin && options.show(pin, criteria)) ?? [])
@@ -212,7 +212,7 @@ export class SearchPinTable {
     // The status is a common one, or a peer has too many exceptions to list, so scan.
     const endMs = performance.now() + scanMs
     const found: ShownPin[] = []
-    for (let { indexKey } = options; ; ) {
+    for (let { indexKey } = options; ;) {
       const { pins, next } = await this.#page(criteria, { ...options, limit: pageLimitMax, indexKey })
       for (const pin of pins) {
         if (!hasStatus(pin, wanted, criteria)) continue

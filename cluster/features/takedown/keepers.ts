@@ -103,7 +103,7 @@ export class Keepers {
   }
 
   async *#manualPins(mode: PinMode, options: Abortable): AsyncIterable<Cid> {
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       let page: Cid[] = []
       for await (const cid of this.#parts.kubo.pins(mode, options))
         if (cid > after && !(await this.isOurs(cid)) && page.push(cid) === 2 * pageMax) page = page.sort().slice(0, pageMax)

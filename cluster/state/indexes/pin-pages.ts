@@ -200,7 +200,7 @@ const nowhere = { start: 0, end: 0 }
 
 /** The byte range of the pin in the page, or an empty range where it would be inserted. */
 function spanOf(page: PinPage, cid: Uint8Array): { readonly start: number; readonly end: number } {
-  for (const cursor = new PinCursor(page); cursor.next(); ) {
+  for (const cursor = new PinCursor(page); cursor.next();) {
     const order = cursor.compare(cid)
     if (order >= 0) return { start: cursor.start, end: order === 0 ? cursor.nameEnd : cursor.start }
   }

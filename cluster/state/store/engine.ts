@@ -195,7 +195,7 @@ export class GroupCommitStore implements Store {
 
   async clear(range: Range): Promise<void> {
     // Each batch continues at the last one, because the engine would step over all deleted rows again.
-    for (let { gte } = range; ; ) {
+    for (let { gte } = range; ;) {
       const keys: Uint8Array[] = []
       for await (const [key] of this.rows({ ...range, gte }, { limit: clearBatch })) keys.push(key)
       if (keys.length === 0) return

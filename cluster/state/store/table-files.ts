@@ -118,7 +118,7 @@ function* handlesIn(index: Buffer, { hasLengths }: { readonly hasLengths: boolea
 function uncompress(compressed: Buffer): Buffer {
   const input = new Reader(compressed)
   const output = Buffer.alloc(input.varint())
-  for (let at = 0; !input.isDone; ) {
+  for (let at = 0; !input.isDone;) {
     const tag = input.uint(1)
     const [kind, size] = [tag & 3, tag >> 2]
     if (kind === 0) {

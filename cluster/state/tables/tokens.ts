@@ -32,9 +32,7 @@ export interface AgreedToken {
 export const removingHash = '0'.repeat(64)
 
 export type TokenChange =
-  | { readonly verb: 'add'; readonly token: AgreedToken }
-  | { readonly verb: 'remove'; readonly name: string }
-  | TokenSwap
+  { readonly verb: 'add'; readonly token: AgreedToken } | { readonly verb: 'remove'; readonly name: string } | TokenSwap
 
 /** Compare-and-set of one token. Only this change can carry `copiesMax` and `previous`. */
 export interface TokenSwap {

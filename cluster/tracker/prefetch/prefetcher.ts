@@ -401,7 +401,7 @@ export class Prefetcher {
     const missingPins = () => roots.filter(({ cid }) => missing.has(cid)).map(({ pin }) => pin)
     let isLookedUp = false
     try {
-      for (let hasPaused = false; !hasPaused; ) {
+      for (let hasPaused = false; !hasPaused;) {
         await clock.sleep(rootsPauseMs, round)
         // The lookups cost a tenth as much as the pins, which a round that is merely slow must not pay.
         if (!isRootLate()) continue

@@ -160,7 +160,7 @@ async function sample(blocks: readonly WantedBlock[], { localBlocks, signal }: S
 /** Follows a chain as far as Kubo has it, thousands of blocks in a call. @returns the blocks below which the rest lies */
 async function skipKnown(roots: readonly Cid[], { kubo, signal }: StreamOptions): Promise<readonly Cid[]> {
   const open = new Set(roots)
-  for (let blocks = aheadMax; blocks >= aheadMax && open.size > 0 && open.size < narrowBlocks; ) {
+  for (let blocks = aheadMax; blocks >= aheadMax && open.size > 0 && open.size < narrowBlocks;) {
     const read = new Set<Cid>()
     for await (const block of kubo.read([...open], { ahead: aheadMax, signal })) {
       read.add(block.cid)

@@ -75,7 +75,7 @@ export class RequestedCheck {
 
   /** Each group is listed anew, so that no list of the store stays open for days. */
   async *#groups(): AsyncIterable<readonly Cid[]> {
-    for (let after: Cid | undefined; ; ) {
+    for (let after: Cid | undefined; ;) {
       const cids: Cid[] = []
       for await (const { cid } of this.#parts.wanted({ after })) if (cids.push(cid) === groupPins) break
       if (cids.length === 0) return

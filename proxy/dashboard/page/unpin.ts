@@ -100,7 +100,7 @@ async function entriesOf(requests: readonly OwnedRequest[]): Promise<readonly st
   const entries: string[] = []
   // With this limit the peer usually stops at the top of the trash.
   const limit = requests.length
-  for (let cursor: string | undefined; entries.length < limit; ) {
+  for (let cursor: string | undefined; entries.length < limit;) {
     const page: TrashedRequest[] = await Array.fromAsync(live.client.trash({ cids, limit, cursor, consistency: 'linearizable' }))
     for (const one of page) if (missing.get(identityOf(one))?.pop()) entries.push(one.entry)
     if (page.length < limit) break

@@ -24,7 +24,7 @@ export async function findMissingBlock(
   roots: readonly Cid[],
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal }
 ): Promise<string | null> {
-  for (let before: string | null = null; ; ) {
+  for (let before: string | null = null; ;) {
     await sleep(timeoutMs / 2, undefined, { signal })
     let missing: string | null = null
     let lacksRoot = false

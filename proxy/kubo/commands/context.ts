@@ -46,7 +46,7 @@ export interface CommandContext extends CallContext {
 }
 
 /** Pairs are needed if an option occurs twice. */
-type Query = Readonly<Record<string, string>> | Iterable<[string, string]>
+type Query = Readonly<Record<string, string>> | URLSearchParams | [string, string][]
 
 export const nameBytesMax = 255
 /** The long polls for a pin that Kubo should remove. After the last one the call answers, and Kubo removes the pin later. */

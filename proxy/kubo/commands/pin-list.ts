@@ -82,7 +82,7 @@ async function writeMap(context: CommandContext, options: ListOptions): Promise<
   }
   if (args.length === 0 && options.type !== 'indirect') {
     for await (const page of pages(context)) {
-      for (const cursor = new PinCursor(page); cursor.next(); ) {
+      for (const cursor = new PinCursor(page); cursor.next();) {
         const mode = cursor.isDirect ? 'direct' : 'recursive'
         if (!cursor.isPlain || (options.type !== 'all' && options.type !== mode) || !cursor.hasInName(options.namePart)) continue
         values.set(cidText(cursor.cid, options.cidBase), options.showsNames ? entry(mode, cursor.name) : nameless[mode])
@@ -109,7 +109,7 @@ async function* pages({ api, answer, signal }: CommandContext): AsyncGenerator<P
 async function byOtherNames(context: CommandContext, page: PinPage, { type, namePart }: ListOptions): Promise<readonly ListedPin[]> {
   const found: ListedPin[] = []
   if (namePart === '') return found
-  for (const cursor = new PinCursor(page); cursor.next(); ) {
+  for (const cursor = new PinCursor(page); cursor.next();) {
     const mode = cursor.isDirect ? 'direct' : 'recursive'
     if (!cursor.isShared || (type !== 'all' && type !== mode) || cursor.hasInName(namePart)) continue
     const pin = await pinOf(context, cursor.cid)

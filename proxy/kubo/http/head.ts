@@ -265,7 +265,7 @@ export function changedHead(head: string, change: (name: string, value: string) 
 
 /** Index after the field and its folded lines. */
 function endOfField(head: string, start: number): number {
-  for (let at = start; ; ) {
+  for (let at = start; ;) {
     const feed = head.indexOf('\n', at)
     if (feed === -1) return head.length
     at = feed + 1

@@ -37,7 +37,7 @@ export class LeafCutter {
     const { chunkBytes, hasMetadata = false } = this.#format
     this.#mayBeRoot = hasMetadata && offset + bytes.length <= chunkBytes
     const missed = (offset - this.#length) % chunkBytes
-    for (let at = missed === 0 ? 0 : chunkBytes - missed; at < bytes.length; ) {
+    for (let at = missed === 0 ? 0 : chunkBytes - missed; at < bytes.length;) {
       const copied = bytes.copy(this.#buffer, marginBytes + this.#length, at, at + chunkBytes - this.#length)
       at += copied
       this.#length += copied

@@ -83,7 +83,7 @@ function padded(bytes: number): number {
 /** A record is `LENGTH KEY=VALUE\n`, and its value may have line breaks. @returns each without its length */
 function paxRecordsIn(text: string): string[] {
   const records: string[] = []
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const keyAt = text.indexOf(' ', at) + 1
     const end = at + Number(text.slice(at, keyAt))
     if (!(end > keyAt && keyAt > at)) return [...records, text.slice(at)]

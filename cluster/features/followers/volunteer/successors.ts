@@ -95,7 +95,7 @@ export class Successors {
     if (running === undefined) return []
     const { oldKey, newKey, candidate, diff } = running
     const position = list.positionOf(newKey)
-    for (const endMs = clock.monotonicMs() + sliceMs; clock.monotonicMs() < endMs; ) {
+    for (const endMs = clock.monotonicMs() + sliceMs; clock.monotonicMs() < endMs;) {
       // Both pins are read again at each step, because they may be dropped meanwhile.
       const [old, chosen] = [this.#parts.pins().get(oldKey), this.#parts.pins().get(newKey)]
       if (old === undefined || old.goneAt === null || position < 0 || isRefused(position)) return this.#end(running)
