@@ -38,7 +38,7 @@ export async function growthMiB(pid: number, act: () => Promise<unknown>): Promi
 
 /** Waits until the processes have nothing left to do (less than `share` of a core), or `limitMs`. @returns whether they are done */
 export async function settled(pids: readonly number[], limitMs: number, { share = 0.25, intervalMs = 500 } = {}): Promise<boolean> {
-  for (const end = performance.now() + limitMs; performance.now() < end; ) {
+  for (const end = performance.now() + limitMs; performance.now() < end;) {
     const before = cpuMs(pids)
     await sleep(intervalMs)
     if (cpuMs(pids) - before < intervalMs * share) return true

@@ -111,7 +111,7 @@ export class ScaleCluster implements AsyncDisposable {
 
   async #lists(method: string, url: string, least: number): Promise<Served> {
     const began = performance.now()
-    for (let last = 'nothing'; performance.now() - began < 180_000; ) {
+    for (let last = 'nothing'; performance.now() - began < 180_000;) {
       const asked = performance.now()
       try {
         const { lines, firstMs } = await linesOf(method, url)

@@ -152,7 +152,7 @@ export class StoredCluster implements AsyncDisposable {
   /** Polls rarely, because each poll counts as CPU time of the peer. @param check returns `true`, or how far the work is */
   async until(check: () => Promise<true | string>): Promise<void> {
     const startMs = performance.now()
-    for (let shownMs = 0; ; ) {
+    for (let shownMs = 0; ;) {
       const progress = await check()
       const waitedMs = performance.now() - startMs
       if (progress === true) return

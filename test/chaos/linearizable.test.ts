@@ -129,10 +129,10 @@ describe('histories of pin, unpin and get', () => {
       ))
   }
 
-  test('agrees with trying every order, on whatever clients may have seen', () => {
+  test('agrees with trying every order, on whatever clients may have seen', async () => {
     let accepted = 0
     let rejected = 0
-    fc.assert(
+    await fc.assert(
       fc.property(anything, operations => {
         const expected = isLinearizableByTrying(operations)
         if (expected) accepted++
@@ -144,15 +144,15 @@ describe('histories of pin, unpin and get', () => {
     assert.ok(accepted > 500 && rejected > 500, `${accepted} accepted, ${rejected} rejected`)
   })
 
-  test('accepts what a correct object does, however late its answers', () => {
-    fc.assert(
+  test('accepts what a correct object does, however late its answers', async () => {
+    await fc.assert(
       fc.property(correct, ({ operations }) => assert.deepEqual(check(operations), [])),
       { numRuns: 500 }
     )
   })
 
-  test('rejects what a correct object cannot have done: a read of a pin that was replaced before the read was asked for', () => {
-    fc.assert(
+  test('rejects what a correct object cannot have done: a read of a pin that was replaced before the read was asked for', async () => {
+    await fc.assert(
       fc.property(correct, ({ operations }) => {
         const end = Math.max(...operations.map(({ returnedAt }) => (returnedAt === never ? 0 : returnedAt))) + 100
         // Two pins that everybody saw end, whatever was before them and whatever is still open.
@@ -164,9 +164,9 @@ describe('histories of pin, unpin and get', () => {
     )
   })
 
-  test('rejects a correct history in which one read is changed to what can only have been later', () => {
+  test('rejects a correct history in which one read is changed to what can only have been later', async () => {
     let changed = 0
-    fc.assert(
+    await fc.assert(
       fc.property(correct, fc.nat(), ({ operations }, chosen) => {
         const reads = operations.filter(({ kind }) => kind === 'get')
         const read = reads[chosen % Math.max(1, reads.length)]

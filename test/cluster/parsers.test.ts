@@ -87,7 +87,7 @@ for (const [name, parse] of parsers) {
       piece: fc.oneof(fc.constantFrom(...pieces), fc.array(fc.integer({ min: 0, max: 255 }), { minLength: 1, maxLength: 6 })),
       isList: fc.boolean()
     })
-    const property = fc.asyncProperty(drawn, async ({ piece, isList }) => {
+    const property = fc.property(drawn, async ({ piece, isList }) => {
       const work = (length: number) =>
         attempt(repeated(isList ? listHead(Math.floor(length / piece.length)) : Buffer.alloc(0), piece, length))
       const excessAt = (small: number) => excessOf(work, { small, factor, enough: excessMax })

@@ -55,7 +55,7 @@ describe('a backup of two peers with one copy of each pin', () => {
 
   async function addFolder(content: Readonly<Record<string, Buffer>>): Promise<Cid> {
     const form = new FormData()
-    for (const [name, bytes] of Object.entries(content)) form.append('file', new Blob([bytes]), name)
+    for (const [name, bytes] of Object.entries(content)) form.append('file', new Blob([new Uint8Array(bytes)]), name)
     const { text } = await saved.source.call('add?pin=false&wrap-with-directory=true&progress=false', form)
     return parseCid(JSON.parse(text.trim().split('\n').at(-1) ?? '').Hash)
   }

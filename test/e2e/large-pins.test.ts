@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
+import type { StatsFs } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { request } from 'node:http'
 import { text } from 'node:stream/consumers'
@@ -140,7 +141,7 @@ test('a small disk ends with whole pins, takes what shares their blocks, and sto
   await settled(world.daemons)
   for (const url of [`${proxy}/api/v0/add?progress=false`, `http://127.0.0.1:${rest.split('/').at(-1)}/add`]) {
     assert.match(await endlessUpload(url), /has only .* left: send the upload to peer-1/)
-    const { bavail, bsize } = await statfs(disk)
+    const { bavail, bsize }: StatsFs = await statfs(disk)
     assert.ok(bavail * bsize > 10 * mib)
     await until('its blocks are gone', async () => (await collect(world)).length === 0)
   }

@@ -88,7 +88,7 @@ export async function cidAt({ kubo }: Member, path: string): Promise<string | nu
 
 async function damageOf({ cid, kind, name, fileBytes }: Content, members: Member[]): Promise<string | undefined> {
   const chunks: Uint8Array[] = []
-  for (const open = [CID.parse(cid)]; open.length > 0; ) {
+  for (const open = [CID.parse(cid)]; open.length > 0;) {
     const next = open.pop() as CID // The list is not empty.
     const bytes = await readBlock(next, members)
     if (bytes === undefined) return `${members.length === 1 ? 'that Kubo lacks' : 'no Kubo has'} the block ${next}`

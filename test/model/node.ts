@@ -141,7 +141,7 @@ async function uploadOf({ request }: Call): Promise<Uint8Array> {
 /** The header and the blocks of a CAR file. */
 function sectionsOf(car: Uint8Array): readonly Uint8Array[] {
   const sections: Uint8Array[] = []
-  for (let at = 0; at < car.length; ) {
+  for (let at = 0; at < car.length;) {
     const [length, headBytes] = varint.decode(car, at)
     at += headBytes + length
     sections.push(car.subarray(at - length, at))

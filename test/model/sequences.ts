@@ -69,7 +69,7 @@ async function shrunk(cluster: ModelCluster, all: readonly Draw[], first: Failur
   const checkOf = ({ message }: Failure) => message.split(/ at peer|\n/)[0]
   let [draws, failure] = [all.slice(0, first.length), first]
   for (let size = draws.length >> 1; size > 0; size >>= 1) {
-    for (let at = 0; at < draws.length && performance.now() < endMs; ) {
+    for (let at = 0; at < draws.length && performance.now() < endMs;) {
       const fewer = draws.toSpliced(at, size)
       const next = await failureOf(cluster, fewer, patience.shrinkingMs)
       if (next === undefined || checkOf(next) !== checkOf(first)) at += size

@@ -332,7 +332,7 @@ export class World {
   /** Waits until every pin has its copies, and no others are left. */
   async #converge(clients: Clients, faults: Faults): Promise<void> {
     const endMs = this.agenda.now + convergenceMs
-    for (let scrubMs = 0; ; ) {
+    for (let scrubMs = 0; ;) {
       // This stands for the daily check of all blocks.
       if (faults.hasDamaged && this.agenda.now >= scrubMs) {
         await clients.recoverAll()

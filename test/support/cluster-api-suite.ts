@@ -287,7 +287,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       await subject.api.pin(second, { mode: 'direct' })
       const shown: (readonly [Cid, boolean, boolean, string])[] = []
       for await (const page of subject.api.pinPages({ consistency: 'linearizable' })) {
-        for (const cursor = new PinCursor(page); cursor.next(); ) {
+        for (const cursor = new PinCursor(page); cursor.next();) {
           shown.push([cursor.cid, cursor.isDirect, cursor.isPlain, cursor.name])
         }
       }

@@ -44,7 +44,7 @@ export class Dags implements BlockSource {
 
   /** Depth first, each block once, up to the first that is missing. */
   *below(root: Cid, seen = new Set<Cid>()): Generator<Block> {
-    for (const open = [root]; open.length > 0; ) {
+    for (const open = [root]; open.length > 0;) {
       const cid = open.pop() as Cid
       const bytes = this.blocks.get(cid)
       if (bytes === undefined) return

@@ -8,8 +8,6 @@ export * from 'fast-check'
 export * as default from './fast-check.ts'
 
 /** Replaces the `assert` of fast-check. */
-export function assert<T>(property: fc.IProperty<T>, parameters?: fc.Parameters<T>): void
-export function assert<T>(property: fc.IAsyncProperty<T>, parameters?: fc.Parameters<T>): Promise<void>
-export function assert<T>(property: fc.IRawProperty<T>, { numRuns = 100, ...parameters }: fc.Parameters<T> = {}): unknown {
+export function assert<T>(property: fc.Property<T>, { numRuns = 100, ...parameters }: fc.Parameters<T> = {}): Promise<void> {
   return fc.assert(property, { ...parameters, numRuns: numRuns * runsFactor, ...(givenSeed !== undefined && { seed: givenSeed }) })
 }

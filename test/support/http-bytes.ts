@@ -107,7 +107,7 @@ class Line {
       this.socket.once('connect', resolve)
       this.socket.once('error', reject)
     })
-    this.socket.on('data', bytes => {
+    this.socket.on('data', (bytes: Buffer) => {
       this.read.push(bytes)
       this.#wake()
     })

@@ -177,7 +177,7 @@ export class Group {
 
   /** Delivers messages and does pending work until nothing is left. */
   run(): void {
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       isBusy = false
       for (const [id, member] of this.#members) {
         if (this.#down.has(id) || !member.raft.hasReady()) continue

@@ -67,7 +67,7 @@ export class Relay implements AsyncDisposable {
   #join(from: Socket, to: Socket, change: (bytes: Buffer) => Buffer): void {
     this.#sockets.add(from)
     from.setNoDelay(true)
-    from.on('data', bytes => to.write(change(bytes)))
+    from.on('data', (bytes: Buffer) => to.write(change(bytes)))
     from.on('end', () => this.#isCut || to.end())
     from.on('error', () => this.#isCut || to.destroy())
     from.on('close', () => {

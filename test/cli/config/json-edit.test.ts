@@ -17,12 +17,12 @@ test('of two equal names the last one changes, because that is the one that is r
   assert.equal(withJsonValue('{"a": {"b": 1}, "a": {"b": 2, "b": 3}}', ['a', 'b'], 4), '{"a": {"b": 1}, "a": {"b": 2, "b": 4}}')
 })
 
-test('it means what was asked for, whatever the object is; and what was added and removed leaves no trace', () => {
+test('it means what was asked for, whatever the object is; and what was added and removed leaves no trace', async () => {
   // Without a lone backslash: once V8 of Node 24 has read that name, it takes the name \" for it.
   const name = fc.constantFrom('a', 'b', 'c', '1', '"', '}', 'é')
   const leaf = fc.oneof(fc.string(), fc.integer(), fc.boolean(), fc.constant(null), fc.constant({}), fc.array(fc.string()))
   const object = fc.dictionary(name, fc.oneof(leaf, fc.dictionary(name, leaf)))
-  fc.assert(
+  await fc.assert(
     fc.property(object, fc.array(name, { minLength: 1, maxLength: 3 }), fc.constantFrom(undefined, 0, 2, '\t'), (json, path, space) => {
       const text = JSON.stringify(json, null, space)
       const changed = withJsonValue(text, path, 'new')

@@ -23,7 +23,7 @@ async function requestsOf(pages: AsyncIterable<Uint8Array>): Promise<readonly st
 
 test('every pin is listed once, also if several have the same time', async () => {
   const times = fc.array(fc.integer({ min: 0, max: 12 }), { maxLength: 40 })
-  const holds = fc.asyncProperty(times, async times => {
+  const holds = fc.property(times, async times => {
     const most = Math.max(0, ...times.map(time => times.filter(other => other === time).length))
     const reported = await requestsOf(hostedPins(service(times, { pageMax: most + 1 })))
     assert.deepEqual([...reported].sort(), [...times.keys()].map(String).sort())

@@ -62,7 +62,7 @@ async function answered(path: string, headers: Record<string, string> = {}): Pro
 
 async function pages(): Promise<string> {
   let text = ''
-  for (let cursor: string | null = ''; cursor !== null; ) {
+  for (let cursor: string | null = ''; cursor !== null;) {
     const page = await answered(`/pins/page?limit=4${cursor && `&cursor=${encodeURIComponent(cursor)}`}`)
     text += page
     cursor = JSON.parse(page).next

@@ -65,9 +65,9 @@ const plain = (value: unknown) =>
     )
   )
 
-test('every entry and every message is read back as it was written', () => {
-  fc.assert(fc.property(entry, one => assert.deepEqual(plain(decodeEntry(encodeEntry(one))), plain(one))))
-  fc.assert(
+test('every entry and every message is read back as it was written', async () => {
+  await fc.assert(fc.property(entry, one => assert.deepEqual(plain(decodeEntry(encodeEntry(one))), plain(one))))
+  await fc.assert(
     fc.property(message, one => assert.deepEqual(plain(decodeMessage(encodeMessage(one), ends)), plain(one))),
     { numRuns: 500 }
   )
@@ -87,8 +87,8 @@ test('an entry is encoded once: the bytes for the disk are the bytes for the pee
 })
 
 // Evidence for: RS36
-test('any bytes are either a message or one error, never anything else', () => {
-  fc.assert(
+test('any bytes are either a message or one error, never anything else', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 120 }), bytes => {
       try {
         const found = decodeMessage(bytes, ends)
@@ -101,8 +101,8 @@ test('any bytes are either a message or one error, never anything else', () => {
   )
 })
 
-test('a message that is cut off or longer than it should be is refused', () => {
-  fc.assert(
+test('a message that is cut off or longer than it should be is refused', async () => {
+  await fc.assert(
     fc.property(message, fc.nat(), (one, at) => {
       const bytes = encodeMessage(one)
       const shorter = bytes.subarray(0, at % bytes.length)
@@ -114,8 +114,8 @@ test('a message that is cut off or longer than it should be is refused', () => {
 })
 
 // Evidence for: A bit that flips on disk; RS42
-test('one flipped bit in an entry is noticed', () => {
-  fc.assert(
+test('one flipped bit in an entry is noticed', async () => {
+  await fc.assert(
     fc.property(entry, fc.nat(), (one, at) => {
       const bytes = Buffer.from(encodeEntry(one))
       const bit = at % (bytes.length * 8)

@@ -7,8 +7,8 @@ import { ManualClock } from '../../support/manual-clock.ts'
 
 const blocks = Array.from({ length: 60 }, (_, number) => ({ cid: testCid(number), bytes: Buffer.alloc(number ** 2 * 601, number) }))
 
-test('it keeps the latest blocks, and never returns bytes that were overwritten', () => {
-  fc.assert(
+test('it keeps the latest blocks, and never returns bytes that were overwritten', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(blocks.length - 1), { minLength: 100 }), numbers => {
       using cache = new BlockCache(new ManualClock())
       const added = numbers.map(number => blocks[number] ?? assert.fail())

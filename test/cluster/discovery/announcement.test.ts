@@ -16,14 +16,14 @@ test('what a peer says is what others read', () => {
   assert.ok(!isQuery({ questions: [{ name: '_ipfs-cluster-discovery._udp.local', type: 'PTR' }] }))
 })
 
-test('what other programs say on the network is passed over', () => {
+test('what other programs say on the network is passed over', async () => {
   const records = toRecords(told, '10.0.0.1')
   const others = records.map(record => ({ ...record, name: record.name.replace(service, '_p2p._udp.local') }))
   assert.deepEqual(announcementsIn({ answers: others }), [])
   const text = fc.oneof(fc.string(), fc.constantFrom(...records.map(({ name }) => name)))
   const data = fc.oneof(fc.string(), fc.array(fc.string()), fc.record({ port: fc.nat(65_535), target: fc.string() }))
   const record = fc.record({ name: text, type: fc.constantFrom('SRV', 'TXT', 'PTR'), ttl: fc.nat(), data })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(record, { maxLength: 200 }), answers => {
       // As anybody could send them, whatever the types say.
       const readable = answers.filter(({ type, data }) => type !== 'SRV' || (typeof data === 'object' && 'port' in data))

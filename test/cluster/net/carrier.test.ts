@@ -271,7 +271,7 @@ async function openTap(port: number) {
   const server = createServer(inbound => {
     const outbound = connect({ host: '127.0.0.1', port })
     const seen: Buffer[] = []
-    for (const socket of [inbound, outbound]) socket.on('error', () => {}).on('data', bytes => seen.push(bytes))
+    for (const socket of [inbound, outbound]) socket.on('error', () => {}).on('data', (bytes: Buffer) => seen.push(bytes))
     inbound.pipe(outbound).pipe(inbound)
     connections.push({ sockets: [inbound, outbound], seen })
   })

@@ -71,7 +71,7 @@ const pieces = fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1, maxLen
 test('frames arrive whole and in order, however the bytes are cut', async () => {
   const bodies = fc.array(fc.uint8Array({ minLength: 1, maxLength: 500 }), { maxLength: 12 })
   await fc.assert(
-    fc.asyncProperty(bodies, pieces, async (sent, sizes) => {
+    fc.property(bodies, pieces, async (sent, sizes) => {
       const [raw, stream] = await streamPair()
       const { frames, seen } = reading(stream)
       const all = Buffer.concat(sent.map(body => framed(Buffer.alloc(lengthBytes), body)))
@@ -158,7 +158,7 @@ const wireFrame = fc.oneof(
 // Evidence for: RS63
 test('a serving end survives any bytes: it serves, or breaks the stream off', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(wireFrame, { maxLength: 12 }), fc.boolean(), pieces, async (frames, isGreeted, sizes) => {
+    fc.property(fc.array(wireFrame, { maxLength: 12 }), fc.boolean(), pieces, async (frames, isGreeted, sizes) => {
       const [raw, stream] = await streamPair()
       let isClosed = false
       const link = new InboundLink({
@@ -194,7 +194,7 @@ test('a serving end survives any bytes: it serves, or breaks the stream off', as
 
 test('a calling end survives any bytes: every call is answered or fails', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(wireFrame, { maxLength: 12 }), pieces, async (frames, sizes) => {
+    fc.property(fc.array(wireFrame, { maxLength: 12 }), pieces, async (frames, sizes) => {
       const [[calls, far], [messages, farMessages]] = await Promise.all([streamPair(), streamPair()])
       const opening = OutboundLink.open({ peer, calls, messages, onHello() {} }, hello, AbortSignal.timeout(5_000))
       for (const stream of [far, farMessages]) stream.send(framed(helloFrame(hello)))

@@ -23,13 +23,13 @@ test('it runs on over 1,563 blocks as an implementation of the specification in 
   assert.equal(createHash('sha256').update(stream).digest('hex'), 'a6f9e49188f6fc64fe47d767e0e64bae51e5a66d6bc5a677e364819079deba57')
 })
 
-test('however the bytes are cut, and into whatever lists, the same comes out, and what goes in stays as it is', () => {
+test('however the bytes are cut, and into whatever lists, the same comes out, and what goes in stays as it is', async () => {
   const key = randomBytes(32)
   const nonce = randomBytes(24)
   const data = randomBytes(4_096)
   const before = Buffer.from(data)
   const whole = Buffer.from(new Keystream(key, nonce).apply(data))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(fc.integer({ min: 0, max: 200 }), { maxLength: 4 }), { maxLength: 40 }), sizes => {
       const cut = new Keystream(key, nonce)
       let at = 0

@@ -134,7 +134,7 @@ async function founders(
 
 test('one founds and all others join, whichever peers know each other, and in whatever order they start and discover each other', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.scheduler(), someOf(5), fc.array(fc.tuple(fc.nat(4), fc.nat(4))), async (scheduler, ring, more) => {
+    fc.property(fc.scheduler(), someOf(5), fc.array(fc.tuple(fc.nat(4), fc.nat(4))), async (scheduler, ring, more) => {
       const world = new World(what => scheduler.schedule(Promise.resolve(), what))
       const found = await founders(scheduler, ring, (number, at) => {
         // Each knows the next one, so that all know each other over others.
@@ -152,7 +152,7 @@ test('one founds and all others join, whichever peers know each other, and in wh
 
 test('peers that know each other only by mDNS form one cluster, in any order of discovery', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.scheduler(), someOf(5), async (scheduler, numbers) => {
+    fc.property(fc.scheduler(), someOf(5), async (scheduler, numbers) => {
       const world = new World(what => scheduler.schedule(Promise.resolve(), what))
       const started = new Set<number>()
       const found = await founders(scheduler, numbers, number => {
@@ -167,18 +167,13 @@ test('peers that know each other only by mDNS form one cluster, in any order of 
 
 test('peers behind one name form one cluster, also if they are asked to join through it, and it leads to each only later', async () => {
   await fc.assert(
-    fc.asyncProperty(
-      fc.scheduler(),
-      someOf(4),
-      fc.array(fc.boolean(), { minLength: 5, maxLength: 5 }),
-      async (scheduler, numbers, asked) => {
-        const world = new World(what => scheduler.schedule(Promise.resolve(), what))
-        for (const number of numbers)
-          void scheduler.schedule(Promise.resolve(), `the name leads to p${number}`).then(() => world.named.add(number))
-        const found = await founders(scheduler, numbers, number => world.peer(number, [name], { isAskedToJoin: asked[number] === true }))
-        assert.equal(found.length, 1, `founders: ${found}`)
-      }
-    ),
+    fc.property(fc.scheduler(), someOf(4), fc.array(fc.boolean(), { minLength: 5, maxLength: 5 }), async (scheduler, numbers, asked) => {
+      const world = new World(what => scheduler.schedule(Promise.resolve(), what))
+      for (const number of numbers)
+        void scheduler.schedule(Promise.resolve(), `the name leads to p${number}`).then(() => world.named.add(number))
+      const found = await founders(scheduler, numbers, number => world.peer(number, [name], { isAskedToJoin: asked[number] === true }))
+      assert.equal(found.length, 1, `founders: ${found}`)
+    }),
     { numRuns: 40 }
   )
 })

@@ -180,9 +180,9 @@ test('the old one may stay valid for a while, and a peer that joins with it mean
 // Evidence for: Replacing the secret
 test('with concurrent rotations and late, lost or abandoned calls, any two peers share a secret, and the next rotation succeeds', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.scheduler(),
-      fc.infiniteStream(fc.integer({ min: 0, max: 9 })),
+      fc.iterator(fc.integer({ min: 0, max: 9 }), { minLength: Number.POSITIVE_INFINITY }),
       fc.array(fc.record({ peer: fc.integer({ min: 0, max: 2 }), keepOld: fc.boolean(), abortAt: fc.integer({ min: 0, max: 60 }) }), {
         minLength: 1,
         maxLength: 4

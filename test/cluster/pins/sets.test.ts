@@ -194,5 +194,5 @@ test('in a set that fails half-way, each upload ends as it would alone', async (
     holder.pins.clear()
   }
   const drawnSets = fc.array(fc.constantFrom(...fates), { minLength: 4, maxLength: 16 })
-  await fc.assert(fc.asyncProperty(drawnSets, run), { seed: 1, numRuns: 5, examples: [[[...fates, 'sound']]], endOnFailure: true })
+  await fc.assert(fc.property(drawnSets, run), { seed: 1, numRuns: 5, examples: [[[...fates, 'sound']]], endOnFailure: true })
 })

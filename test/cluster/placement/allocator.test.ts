@@ -59,8 +59,8 @@ function tried(wanted: Placement): PeerId[] | null {
   }
 }
 
-test('for any cluster: enough holders and not too many, sorted, each once, able to hold it', () => {
-  fc.assert(
+test('for any cluster: enough holders and not too many, sorted, each once, able to hold it', async () => {
+  await fc.assert(
     fc.property(placements, wanted => {
       const holders = tried(wanted)
       const { replicationMin, replicationMax, current, candidates, isUnchanged } = wanted
@@ -84,8 +84,8 @@ test('for any cluster: enough holders and not too many, sorted, each once, able 
   )
 })
 
-test('for any cluster: the answer does not depend on the order in which peers are listed', () => {
-  fc.assert(
+test('for any cluster: the answer does not depend on the order in which peers are listed', async () => {
+  await fc.assert(
     fc.property(placements, wanted => {
       const turned = { ...wanted, candidates: wanted.candidates.toReversed() }
       assert.deepEqual(tried(wanted), tried(turned))
@@ -127,8 +127,8 @@ test('pins with copies on some of the peers are spread over all', () => {
     assert.ok(Math.abs(counts.get(peer(number))! - 2_000) < 150, `peer ${number} has ${counts.get(peer(number))}`)
 })
 
-test('for any cluster: one more peer takes pins over, and moves none between the others', () => {
-  fc.assert(
+test('for any cluster: one more peer takes pins over, and moves none between the others', async () => {
+  await fc.assert(
     fc.property(placements, fc.integer({ min: 1, max: 4 }), (wanted, freeBytes) => {
       const fresh = { ...wanted, current: [], preferred: [] }
       const before = tried(fresh)
@@ -164,8 +164,8 @@ test('too few peers are a fault that says who was left out and why', () => {
   assert.throws(() => allocate(placement({ candidates: [candidate(1)] })), /The cluster has 1 peers/)
 })
 
-test('for any cluster: after members came and went a pin keeps those that are left, and belongs to members only', () => {
-  fc.assert(
+test('for any cluster: after members came and went a pin keeps those that are left, and belongs to members only', async () => {
+  await fc.assert(
     fc.property(placements, fc.uniqueArray(fc.integer({ min: 0, max: 8 }), { maxLength: 3 }), (given, going) => {
       const wanted = { ...given, candidates: given.candidates.map(one => ({ ...one, isLeaving: going.map(peer).includes(one.id) })) }
       const staying = wanted.candidates.filter(({ isLeaving }) => !isLeaving)
@@ -213,8 +213,8 @@ const placed: fc.Arbitrary<Placement> = fc
     }))
   }))
 
-test('for any cluster with location tags: as many copies as without, independent of order, and no second one in a region while another has none', () => {
-  fc.assert(
+test('for any cluster with location tags: as many copies as without, independent of order, and no second one in a region while another has none', async () => {
+  await fc.assert(
     fc.property(placed, given => {
       const wanted = { ...given, current: [], preferred: [] }
       const holders = tried(wanted)
@@ -243,9 +243,9 @@ test('copies go to different regions first, and then to different zones', () => 
   }
 })
 
-test('for any cluster: lost and drained members are replaced by those that can take their pins, and only if that is needed', () => {
+test('for any cluster: lost and drained members are replaced by those that can take their pins, and only if that is needed', async () => {
   const marks = fc.array(fc.constantFrom('none', 'isLost', 'isDraining', 'isCordoned'), { minLength: 9, maxLength: 9 })
-  fc.assert(
+  await fc.assert(
     fc.property(placements, marks, fc.boolean(), (given, marked, isFilling) => {
       const candidates = given.candidates.map(one => ({ ...one, [marked[Number(one.id.slice(5))] ?? 'none']: true }) as Candidate)
       const wanted = { ...given, candidates }

@@ -261,9 +261,9 @@ test('a follower that has everything but missed the commit learns it from the ne
   assert.equal(single(flush(b), 'heartbeat_reply').token, 3)
 })
 
-test('the commit index is what a majority acknowledged in this term, in whatever order', () => {
+test('the commit index is what a majority acknowledged in this term, in whatever order', async () => {
   const acknowledgements = fc.array(fc.record({ from: fc.constantFrom('b', 'c', 'd', 'e', 'l'), index: fc.nat(14), isOld: fc.boolean() }))
-  fc.assert(
+  await fc.assert(
     fc.property(acknowledgements, arriving => {
       const a = createRaft('a', { founding: configuration(['a', 'b', 'c', 'd', 'e'], ['l']), log: entries([1, 1, 1]) })
       lead(a, ['b', 'c'])

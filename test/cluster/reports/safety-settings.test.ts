@@ -65,7 +65,7 @@ test('whatever is edited or restarted, settings are lacking exactly while the ru
   const actions = fc.constantFrom('edit', 'edit by the API', 'restart Kubo', 'restart the peer', 'restart Kubo, then edit')
   const steps = fc.array(fc.record({ action: actions, config: configs }), { maxLength: 12 })
   await fc.assert(
-    fc.asyncProperty(configs, steps, async (first, steps) => {
+    fc.property(configs, steps, async (first, steps) => {
       const { kubo, poll, restartKubo, restartPeer } = open(first)
       const check = async () => {
         assert.equal((await poll()).lacking.length === 0, JSON.stringify(kubo.running) === JSON.stringify(safe))

@@ -168,7 +168,7 @@ test('a caller that does not poll applies backpressure to the collection', async
   await until('it stands still', () => state.given >= 1_000)
   assert.ok(state.given <= 1_001 + first.items.length)
   let sum = first.items.length
-  for (let isOver = first.isOver; !isOver; ) {
+  for (let isOver = first.isOver; !isOver;) {
     const page = await runs.answer({ run: 'a', isFirst: false, waitMs: 1_000 }, signal)
     assert.ok(page.items.length <= 1_000)
     sum += page.items.length

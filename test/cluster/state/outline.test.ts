@@ -32,8 +32,8 @@ const pins: fc.Arbitrary<Pin> = fc.tuple(listedPins, rest).map(([pin, rest]) => 
   return { ...all, mode: all.maxDepth === 0 ? 'direct' : 'recursive' }
 })
 
-test('the outline that is read from the bytes of a record matches the pin', () => {
-  fc.assert(
+test('the outline that is read from the bytes of a record matches the pin', async () => {
+  await fc.assert(
     fc.property(pins, pin => {
       const { name, ...flags } = outlineOf(pin)
       const read = outlineOfRecord(encodePin(pin))
@@ -42,8 +42,8 @@ test('the outline that is read from the bytes of a record matches the pin', () =
   )
 })
 
-test('a record in an unexpected encoding has no outline', () => {
-  fc.assert(
+test('a record in an unexpected encoding has no outline', async () => {
+  await fc.assert(
     fc.property(listedPins, fc.nat(1_000), (pin, length) => {
       const record = encodePin(pin)
       // The depth and the fields after it are 13 bytes, of which only the first is read.

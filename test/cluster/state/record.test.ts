@@ -33,12 +33,12 @@ const pins = fc.record({
 /** The mode is not stored: it is what the depth says. */
 const consistent = pins.map(pin => ({ ...pin, mode: pin.maxDepth === 0 ? ('direct' as const) : ('recursive' as const) }))
 
-test('a pin comes back from its bytes as it went in', () => {
-  fc.assert(fc.property(consistent, pin => assert.deepEqual(decodePin(cid, encodePin(pin)), pin)))
+test('a pin comes back from its bytes as it went in', async () => {
+  await fc.assert(fc.property(consistent, pin => assert.deepEqual(decodePin(cid, encodePin(pin)), pin)))
 })
 
-test('an operation and its result come back as they went in', () => {
-  fc.assert(
+test('an operation and its result come back as they went in', async () => {
+  await fc.assert(
     fc.property(consistent, fc.nat({ max: lastMs }), (pin, basedOn) => {
       const changed = { type: 'pin', pin: { ...pin, version: pin.version + 1 }, basedOn } as const
       const unpin = { type: 'unpin', cid: pin.cid, basedOn } as const
@@ -66,8 +66,8 @@ test('an operation and its result come back as they went in', () => {
   )
 })
 
-test('a record with a field too many, too few or of another kind is refused, never guessed', () => {
-  const [sample] = fc.sample(consistent, 1)
+test('a record with a field too many, too few or of another kind is refused, never guessed', async () => {
+  const [sample] = await fc.sample(consistent, { numRuns: 1 })
   assert.ok(sample)
   const fields = decode(encodePin(sample)) as unknown[]
   const refused = (changed: readonly unknown[]) =>
@@ -82,8 +82,8 @@ test('a record with a field too many, too few or of another kind is refused, nev
   assert.throws(() => decodePin(cid, encode({})), /not of a layout/)
 })
 
-test('an operation with a field too many, too few or of another kind is damaged', () => {
-  const [sample] = fc.sample(consistent, 1)
+test('an operation with a field too many, too few or of another kind is damaged', async () => {
+  const [sample] = await fc.sample(consistent, { numRuns: 1 })
   assert.ok(sample)
   const pin = decode(encodeOperation({ type: 'pin', pin: sample, basedOn: 1 })) as unknown[]
   const unpin = decode(encodeOperation({ type: 'unpin', cid, basedOn: 1 })) as unknown[]

@@ -82,7 +82,7 @@ function readBack(pin: Pin): readonly Pin[] {
 }
 
 // Evidence for: RS36
-test('a pin that is accepted comes back from its bytes and from an export as the same, and any other is refused with its field', () => {
+test('a pin that is accepted comes back from its bytes and from an export as the same, and any other is refused with its field', async () => {
   let accepted = 0
   const holds = fc.property(anyPins, pin => {
     let back: readonly Pin[]
@@ -101,11 +101,11 @@ test('a pin that is accepted comes back from its bytes and from an export as the
       requireSame(pinFromJson(JSON.parse(JSON.stringify(pinToJson(one)))), { ...pin, ...times }, 'from an export')
     }
   })
-  fc.assert(holds, { seed: 7, numRuns: 1_500 })
+  await fc.assert(holds, { seed: 7, numRuns: 1_500 })
   assert.ok(accepted > 300, `${accepted} pins were accepted`)
 })
 
-test('whatever the servers accept, by a query or a line of an import, is agreed and comes back unchanged', () => {
+test('whatever the servers accept, by a query or a line of an import, is agreed and comes back unchanged', async () => {
   const bytes = (text: string) => encodeURIComponent(text.toWellFormed())
   const values = fc.oneof(
     numbers.map(String),
@@ -137,7 +137,7 @@ test('whatever the servers accept, by a query or a line of an import, is agreed 
     for (const back of readBack(pin)) requireSame(back, pin, text)
     accepted++
   })
-  fc.assert(queries, { seed: 7, numRuns: 1_000 })
+  await fc.assert(queries, { seed: 7, numRuns: 1_000 })
 
   const fields = fc.constantFrom(...Object.keys(pinToJson(examplePin)))
   const json = fc.oneof(numbers, values, maps, fc.constant(null), fc.array(values, { maxLength: 2 }))
@@ -148,7 +148,7 @@ test('whatever the servers accept, by a query or a line of an import, is agreed 
     for (const back of readBack(pin)) requireSame(back, pin, line)
     accepted++
   })
-  fc.assert(lines, { seed: 7, numRuns: 1_500 })
+  await fc.assert(lines, { seed: 7, numRuns: 1_500 })
   assert.ok(accepted > 500, `${accepted} were accepted`)
 })
 

@@ -112,7 +112,7 @@ test('randomly corrupted entries are applied, skipped, or taken for a later vers
     come: fc.oneof(bytes, fc.uint8Array({ maxLength: 2 }).map(Array.from))
   })
   const outcomes = { applied: 0, skipped: 0, later: 0 }
-  const damaged = fc.asyncProperty(fc.nat({ max: 4 }), fc.array(change, { minLength: 1, maxLength: 3 }), async (which, changes) => {
+  const damaged = fc.property(fc.nat({ max: 4 }), fc.array(change, { minLength: 1, maxLength: 3 }), async (which, changes) => {
     const data = [...(operations[which] ?? [])]
     for (const { at, gone, come } of changes) data.splice(at % data.length, gone, ...(come as number[]))
     try {

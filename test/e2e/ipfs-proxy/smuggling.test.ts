@@ -50,7 +50,7 @@ describe('the proxy reads requests as Kubo reads them', () => {
   }
 
   async function hold(some: fc.Arbitrary<Stream>): Promise<void> {
-    const property = fc.asyncProperty(fc.array(some, { minLength: 1, maxLength: atOnce, size: 'max' }), async streams => {
+    const property = fc.property(fc.array(some, { minLength: 1, maxLength: atOnce, size: 'max' }), async streams => {
       await Promise.all(streams.map(compare))
     })
     await fc.assert(property, { numRuns, endOnFailure: true })
@@ -78,7 +78,7 @@ class Reading implements Disposable {
 
   constructor(port: number, bytes: Buffer, cuts: readonly number[]) {
     this.#socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
-    this.#socket.on('data', part => {
+    this.#socket.on('data', (part: Buffer) => {
       this.#answers.push(part)
       this.#lastMs = performance.now()
     })

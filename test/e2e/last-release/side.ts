@@ -143,7 +143,8 @@ export class Side implements AsyncDisposable {
     if (!this.process('peer-0').isRunning) return
     const cids = (await this.#lines('/allocations')).map(line => JSON.parse(line).cid)
     // A release that does not know the option removes all requests anyway.
-    for (const cid of cids) await fetch(`http://127.0.0.1:${this.portOf(0, 'rest')}/pins/${cid}?all=true`, { method: 'DELETE' }).then(answer => answer.text())
+    for (const cid of cids)
+      await fetch(`http://127.0.0.1:${this.portOf(0, 'rest')}/pins/${cid}?all=true`, { method: 'DELETE' }).then(answer => answer.text())
     await this.command(['trash', 'empty', '--all', '--yes'], { peer: 0 })
   }
 

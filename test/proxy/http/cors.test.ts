@@ -81,11 +81,11 @@ test('what came from outside is escaped and cut', () => {
   assert.ok(reason.length < 800 && /^[ -~]+$/.test(reason))
 })
 
-test('a pre-flight permits what the request itself may do, and nothing else', () => {
+test('a pre-flight permits what the request itself may do, and nothing else', async () => {
   const origins = ['http://a', 'http://b', 'null', '*']
   const methods = ['GET', 'POST', 'DELETE', 'PUT']
   const settings = fc.record({ allowedOrigins: fc.subarray(origins), allowedMethods: fc.subarray(methods) })
-  fc.assert(
+  await fc.assert(
     fc.property(settings, fc.constantFrom(...origins), fc.constantFrom('POST', 'DELETE', 'PUT'), (some, origin, method) => {
       const cors = { ...defaultCors, ...some }
       const asked = permitted('OPTIONS', { origin, 'access-control-request-method': method }, cors)

@@ -54,7 +54,7 @@ async function clusterWith(count: number, timeOf: (seed: number) => number): Pro
 
 async function readAll(service: TestService, beforeOf: (created: string) => string, query: Record<string, string>): Promise<string[]> {
   const cids: string[] = []
-  for (let before = ''; ; ) {
+  for (let before = ''; ;) {
     const { count, results } = await service.list({ ...query, before })
     cids.push(...results.map(({ pin }) => pin.cid))
     if (count === results.length) return cids

@@ -172,7 +172,7 @@ suite('a list', () => {
     await using _ = service
     const seen: (string | undefined)[] = []
     const counts: number[] = []
-    for (let before = ''; ; ) {
+    for (let before = ''; ;) {
       const { count, results } = await service.list({ limit: '10', ...(before && { before }) })
       counts.push(count)
       seen.push(...results.map(({ pin }) => pin.name))

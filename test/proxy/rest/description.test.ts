@@ -102,7 +102,7 @@ test(`every answer is described (seed ${seed})`, async () => {
     const operation = paths[path]?.[route.method.toLowerCase()]
     assert.ok(operation, `${route.method} ${path}`)
     if (left.includes(path)) continue
-    for (const target of new Set(fc.sample(requestTo(path, operation), { seed, numRuns: requestsEach }))) {
+    for (const target of new Set(await fc.sample(requestTo(path, operation), { seed, numRuns: requestsEach }))) {
       const request = `${route.method} ${target}`
       const pins = await cluster.pinset()
       for (const cid of [2, 3].map(testCid)) if (!pins.has(cid)) await cluster.pin(cid)

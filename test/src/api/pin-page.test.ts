@@ -10,7 +10,7 @@ import { collect, streamOf } from '../../support/stream.ts'
 /** What a page says, for comparing. */
 function read(page: PinPage): object[] {
   const found: object[] = []
-  for (const cursor = new PinCursor(page); cursor.next(); ) {
+  for (const cursor = new PinCursor(page); cursor.next();) {
     const { cid, isDirect, isPlain, name } = cursor
     found.push({ cid, isDirect, isPlain, name })
   }
@@ -23,7 +23,7 @@ function shown({ cid, mode, type, name }: Pin): object {
 
 test('pages have every pin as it is, in order, and are no longer than they should be', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(listedPins, { maxLength: 1_000, size: 'max' }), async pins => {
+    fc.property(fc.array(listedPins, { maxLength: 1_000, size: 'max' }), async pins => {
       const pages = await collect(pagesOf(streamOf(pins)))
       assert.deepEqual(pages.flatMap(read), pins.map(shown))
       for (const page of pages.slice(0, -1)) assert.ok(page.length >= pageBytes && page.length < pageBytes + 2_000, `${page.length} bytes`)
@@ -32,8 +32,8 @@ test('pages have every pin as it is, in order, and are no longer than they shoul
   )
 })
 
-test('pins are compared by the order of their bytes', () => {
-  fc.assert(
+test('pins are compared by the order of their bytes', async () => {
+  await fc.assert(
     fc.property(listedPins, listedPins, (pin, other) => {
       const writer = new PageWriter()
       writer.add(cidBytes(pin.cid), 0, outlineOf(pin))

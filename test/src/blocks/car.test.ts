@@ -29,7 +29,7 @@ function* chunksOf(bytes: Uint8Array, size: number): Generator<Uint8Array> {
 }
 
 test('a CAR is read in chunks of any size, with the offsets of its blocks, and @ipld/car reads the same', async () => {
-  const check = fc.asyncProperty(blocks, fc.integer({ min: 1, max: 900 }), async (written, size) => {
+  const check = fc.property(blocks, fc.integer({ min: 1, max: 900 }), async (written, size) => {
     const car = carOf(written)
     const read = await Array.fromAsync(readCar(chunksOf(car, size)))
     assert.deepEqual(read.map(plain), written.map(plain))
@@ -47,7 +47,7 @@ test('a CID of version 0 is read as version 1', async () => {
 
 test('a CAR that is changed, cut or followed by text gives a clear error, and no changed block passes', async () => {
   const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 })
-  const check = fc.asyncProperty(blocks, edits, fc.nat(3_000), fc.string(), async (written, changes, length, text) => {
+  const check = fc.property(blocks, edits, fc.nat(3_000), fc.string(), async (written, changes, length, text) => {
     const car = Buffer.concat([carOf(written).subarray(0, length), Buffer.from(text)])
     for (const [at, byte] of changes) car[at % car.length] = byte
     const contents = written.map(({ bytes }) => Buffer.from(bytes).toString('hex'))
@@ -68,13 +68,13 @@ test('a section of more than 8 MiB is refused at its length, also the header', a
       await assert.rejects(Array.fromAsync(readCar([...start, length])), /larger than 8 MiB/)
 })
 
-test('any bytes in any codec have links or are unsupported', () => {
+test('any bytes in any codec have links or are unsupported', async () => {
   const codecs = fc.constantFrom([0x70], [0x71], [0x78], [0x85, 1], [0xa9, 2])
   const check = fc.property(codecs, fc.uint8Array({ maxLength: 60 }), (codec, bytes) => {
     const found = examine({ cid: blockCidOf(Uint8Array.of(1, ...codec, ...multihashOf(blockOf(bytes).cid))), bytes })
     assert.ok('links' in found || found.kind === 'unsupported')
   })
-  fc.assert(check, { numRuns: 2_000 })
+  await fc.assert(check, { numRuns: 2_000 })
 })
 
 test('an unknown hash function, or a digest that is too short, is never verified', () => {

@@ -43,7 +43,7 @@ test('each root gets exactly its missing blocks, whatever is shared, known alrea
     sendsDags: fc.boolean(),
     cutAfter: fc.integer({ min: 1, max: 30 })
   })
-  const check = fc.asyncProperty(shape, async ({ links, roots, lost, known, sendsDags, cutAfter }) => {
+  const check = fc.property(shape, async ({ links, roots, lost, known, sendsDags, cutAfter }) => {
     const [dags, sink, cids] = [new Dags(), new MemorySink(), [] as Cid[]]
     const pick = (at: number) => cids[at % cids.length] as Cid
     for (const some of links) cids.push(cids.length === 0 || some.length === 0 ? dags.leaf() : dags.node(some.map(pick)))

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { syntaxErrorPosition } from '../../../src/pin-files/json-syntax-error.ts'
 import fc from '../../support/fast-check.ts'
 
-test('valid JSON has no error position, and invalid JSON has one', () => {
+test('valid JSON has no error position, and invalid JSON has one', async () => {
   // JSON with one letter taken out, put in or changed: sometimes still JSON, mostly not.
   const damaged = fc.tuple(
     fc.json(),
@@ -11,7 +11,7 @@ test('valid JSON has no error position, and invalid JSON has one', () => {
     fc.nat(1),
     fc.constantFrom('', ',', '"', '}', ']', ':', '1', '-', 'e', '\\', '\n', 'x', '{', '[')
   )
-  fc.assert(
+  await fc.assert(
     fc.property(damaged, ([json, at, removed, added]) => {
       const position = at % (json.length + 1)
       const text = json.slice(0, position) + added + json.slice(position + removed)

@@ -18,7 +18,7 @@ test('lines are the same in whatever pieces they come', async () => {
     { maxLength: 8 }
   )
   await fc.assert(
-    fc.asyncProperty(text, fc.integer({ min: 1, max: 20 }), fc.boolean(), async (lines, length, isEnded) => {
+    fc.property(text, fc.integer({ min: 1, max: 20 }), fc.boolean(), async (lines, length, isEnded) => {
       const bytes = Buffer.from(lines.join('\n') + (isEnded ? '\n' : ''))
       const wanted = lines.map((line, at) => (at === 0 ? line.replace(/^\ufeff/, '') : line)).filter(line => line.trim() !== '')
       assert.deepEqual(await collect(linesOf(pieces(bytes, length))), wanted)

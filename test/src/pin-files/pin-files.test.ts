@@ -272,7 +272,7 @@ test('any text is read, or refused in one sentence', async () => {
     '\0',
     '1'
   )
-  const holds = fc.asyncProperty(fc.array(piece, { maxLength: 12 }), async pieces => {
+  const holds = fc.property(fc.array(piece, { maxLength: 12 }), async pieces => {
     try {
       await read(pieces.join(''), 5)
     } catch (error) {

@@ -9,7 +9,7 @@ function fakeTime(t: TestContext): (ms: number) => Promise<void> {
   t.mock.method(performance, 'now', () => nowMs)
   t.mock.timers.enable({ apis: ['setTimeout'] })
   return async ms => {
-    for (const endMs = nowMs + ms; nowMs < endMs; ) {
+    for (const endMs = nowMs + ms; nowMs < endMs;) {
       nowMs += 10
       t.mock.timers.tick(10)
       await nextTask()

@@ -8,8 +8,8 @@ const cids = fc
   .tuple(fc.nat(2 ** 40), fc.nat(2 ** 40), fc.uint8Array({ maxLength: 200 }))
   .map(([codec, hash, digest]) => CID.createV1(codec, { code: hash, size: digest.length, digest, bytes: multihash(hash, digest) }))
 
-test('text and bytes are those of the library', () => {
-  fc.assert(
+test('text and bytes are those of the library', async () => {
+  await fc.assert(
     fc.property(cids, cid => {
       assert.equal(textOfCid(cid.bytes), cid.toString())
       assert.deepEqual(bytesOfCid(cid.toString()), new Uint8Array(cid.bytes))
@@ -17,7 +17,7 @@ test('text and bytes are those of the library', () => {
   )
 })
 
-test('what the library does not take, or would write otherwise, is left to it', () => {
+test('what the library does not take, or would write otherwise, is left to it', async () => {
   const known = 'bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy'
   assert.ok(bytesOfCid(known))
   const strange = [
@@ -31,14 +31,14 @@ test('what the library does not take, or would write otherwise, is left to it', 
     `${known}é`
   ]
   for (const text of [...strange, 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG']) assert.equal(bytesOfCid(text), undefined, text)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'abcdefz234567') }), rest => {
       const text = `baf${rest}`
       const bytes = bytesOfCid(text)
       if (bytes !== undefined) assert.equal(CID.decode(bytes).toString(), text)
     })
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 12 }), tail => {
       const bytes = new Uint8Array([1, ...tail])
       const text = textOfCid(bytes)

@@ -4,12 +4,12 @@ import { CID } from 'multiformats/cid'
 import { textOfCidV0 } from '../../../src/text/base58.ts'
 import fc from '../../support/fast-check.ts'
 
-test('the text of a CID of version 0 is that of the library', () => {
+test('the text of a CID of version 0 is that of the library', async () => {
   const digests = fc.oneof(
     fc.uint8Array({ minLength: 32, maxLength: 32 }),
     fc.constantFrom(0, 255).map(byte => new Uint8Array(32).fill(byte))
   )
-  fc.assert(
+  await fc.assert(
     fc.property(digests, digest => {
       const bytes = new Uint8Array([0x12, 0x20, ...digest])
       assert.equal(textOfCidV0(bytes), CID.decode(bytes).toString())

@@ -32,8 +32,8 @@ test('times that do not exist are refused', () => {
   }
 })
 
-test('times survive the wire', () => {
-  fc.assert(fc.property(instants(), ms => assert.equal(parseTime(formatTime(ms)), ms)))
+test('times survive the wire', async () => {
+  await fc.assert(fc.property(instants(), ms => assert.equal(parseTime(formatTime(ms)), ms)))
 })
 
 test('an instant that cannot be written in UTC becomes the nearest one that can, and reads back as that', () => {

@@ -26,8 +26,8 @@ function edited(bytes: Buffer, { at, removed, added }: { at: number; removed: nu
   return Buffer.concat([bytes.subarray(0, from), added, bytes.subarray(from + removed)])
 }
 
-test('an index is read as it was written, with sections that follow each other, and only for its own pack', () => {
-  fc.assert(
+test('an index is read as it was written, with sections that follow each other, and only for its own pack', async () => {
+  await fc.assert(
     fc.property(indexes, entries => {
       const file = indexBytes(pack.name, entries)
       assert.deepEqual(parseIndex(pack, file), entries)
@@ -38,8 +38,8 @@ test('an index is read as it was written, with sections that follow each other, 
   )
 })
 
-test('any change of an index file is noticed', () => {
-  fc.assert(
+test('any change of an index file is noticed', async () => {
+  await fc.assert(
     fc.property(indexes, edits, (entries, edit) => {
       const file = indexBytes(pack.name, entries)
       const changed = edited(file, edit)
@@ -49,8 +49,8 @@ test('any change of an index file is noticed', () => {
   )
 })
 
-test('any bytes with a right checksum are refused, or are entries within the pack that would be written the same', () => {
-  fc.assert(
+test('any bytes with a right checksum are refused, or are entries within the pack that would be written the same', async () => {
+  await fc.assert(
     fc.property(indexes, fc.array(edits, { maxLength: 3 }), (entries, changes) => {
       const body = changes.reduce(edited, indexBytes(pack.name, entries).subarray(0, -32))
       const file = Buffer.concat([body, createHash('sha256').update(pack.name).update(body).digest()])

@@ -90,7 +90,7 @@ function formOf(files: readonly SentFile[]): Buffer {
 
 function pieces(form: Buffer, random: Random): Buffer[] {
   const found: Buffer[] = []
-  for (let at = 0; at < form.length; ) {
+  for (let at = 0; at < form.length;) {
     const end = at + random.between(1, 40)
     found.push(form.subarray(at, end))
     at = end

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
-import { createServer } from 'node:http2'
+import { createServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo, Server } from 'node:net'
 import { describe, test } from 'node:test'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
@@ -12,7 +12,7 @@ import { unresponsiveHost } from '../../../support/relay.ts'
 
 async function answeringServer() {
   const server = createServer().listen(0, '127.0.0.1')
-  server.on('stream', stream => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
     stream.end(grpcFrame(Buffer.from('yes')))

@@ -26,10 +26,10 @@ function listed(names: readonly Uint8Array[], limit: number) {
   return { walked, calls }
 }
 
-test('every key is listed once and in order, whatever the keys are', () => {
+test('every key is listed once and in order, whatever the keys are', async () => {
   const name = fc.array(fc.constantFrom(0, 1, 2, 127, 254, 255), { maxLength: 5 })
   const names = fc.uniqueArray(name, { selector: bytes => bytes.join(), maxLength: 120, size: 'max' })
-  fc.assert(
+  await fc.assert(
     fc.property(names, fc.integer({ min: 1, max: 12 }), (all, limit) => {
       listed(
         all.map(bytes => Uint8Array.from(bytes)),

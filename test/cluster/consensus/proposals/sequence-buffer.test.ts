@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { SequenceBuffer } from '../../../../cluster/consensus/proposals/sequence-buffer.ts'
 import fc from '../../../support/fast-check.ts'
 
-test('a value is found by its number until it is taken, whatever goes before it', () => {
-  fc.assert(
+test('a value is found by its number until it is taken, whatever goes before it', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.option(fc.nat(40), { freq: 2 }), { maxLength: 200 }), steps => {
       const numbered = new SequenceBuffer<string>()
       const model = new Map<number, string>()

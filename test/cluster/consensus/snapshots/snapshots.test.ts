@@ -20,7 +20,7 @@ const shortLog: Partial<SnapshotLimits> = { log: { entriesMax: 20, bytesMax: 1e9
 /** As a list of names shows them, which is kept in memory. */
 async function names({ pinset }: TestPeer): Promise<string[]> {
   const found: string[] = []
-  for await (const page of pinset.pages()) for (const cursor = new PinCursor(page); cursor.next(); ) found.push(String(cursor.start))
+  for await (const page of pinset.pages()) for (const cursor = new PinCursor(page); cursor.next();) found.push(String(cursor.start))
   return found
 }
 

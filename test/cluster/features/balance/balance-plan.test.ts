@@ -49,7 +49,7 @@ function clusterOf(seed: number, isMixed: boolean) {
 function balanced({ pins, disks, candidates }: ReturnType<typeof clusterOf>) {
   const moves: Move[] = []
   let leveller = new Leveller(disks, rulesOf(candidates))
-  for (let before = -1; moves.length > before; ) {
+  for (let before = -1; moves.length > before;) {
     before = moves.length
     for (const one of pins) {
       const move = leveller.moveOf(one.pin, one.bytes)

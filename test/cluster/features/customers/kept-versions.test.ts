@@ -258,7 +258,7 @@ test('no call shows another customer the new version, or that the old one is kep
   for (const [at, way] of ways.entries()) {
     const old = await ann.pin(world.whole(megabyte))
     const versions: Cid[] = []
-    for (let length = random.between(1, 3); versions.length < length; )
+    for (let length = random.between(1, 3); versions.length < length;)
       versions.push(await ann.replace(versions.at(-1) ?? old, world.unfinished(random.pick([undefined, 1])), way))
     await world.untilKept(old, 1)
 

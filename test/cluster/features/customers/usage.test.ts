@@ -205,7 +205,7 @@ test('after any changes, measurements and restarts, also during a count, the tot
     next: fc.constantFrom('nothing', 'wait', 'restart', 'miss', 'ask')
   })
   const bytesOf = ({ cid, mode }: Pin) => (mode === 'direct' ? 1 : 100) * 3 ** cids.indexOf(cid)
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 20 }), async steps => {
+  const property = fc.property(fc.array(step, { maxLength: 20 }), async steps => {
     await using world = await World.with(...prefixes)
     const model = new Map<Cid, { pin: Pin; names: readonly string[] }>()
     const calls: Promise<unknown>[] = []

@@ -111,7 +111,7 @@ test('a cursor of another order, and a page that is too long, are refused', asyn
 
 async function allPages(table: SearchPinTable, query: PinQuery): Promise<readonly Cid[]> {
   const cids: Cid[] = []
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const { pins, next, total } = await table.findPins({ ...query, cursor })
     cids.push(...pins.map(({ cid }) => cid))
     if (next === null) return total === cids.length ? cids : assert.fail(`${cids.length} pins, but a total of ${total}`)

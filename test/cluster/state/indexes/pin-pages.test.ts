@@ -60,7 +60,7 @@ class World implements AsyncDisposable {
 
 function shown(page: PinPage): object[] {
   const found: object[] = []
-  for (const cursor = new PinCursor(page); cursor.next(); ) {
+  for (const cursor = new PinCursor(page); cursor.next();) {
     found.push({ cid: cursor.cid, mode: cursor.isDirect ? 'direct' : 'recursive', isPlain: cursor.isPlain, name: cursor.name })
   }
   return found
@@ -77,7 +77,7 @@ test('a list shows the agreed pins, whatever has changed since the cache was fil
     })
   )
   await fc.assert(
-    fc.asyncProperty(changes, async change => {
+    fc.property(changes, async change => {
       await change()
       assert.deepEqual(await world.listed(), await world.agreed())
     }),

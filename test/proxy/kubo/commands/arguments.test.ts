@@ -43,7 +43,7 @@ test('one argument a line, whatever ends the lines, also an empty one', async ()
 test('in whatever pieces the body comes', async () => {
   const args = fc.array(fc.stringMatching(/^[a-zA-Z0-9/]{1,20}$/), { minLength: 1, maxLength: 10 })
   await fc.assert(
-    fc.asyncProperty(args, fc.integer({ min: 1, max: 40 }), async (args, size) => {
+    fc.property(args, fc.integer({ min: 1, max: 40 }), async (args, size) => {
       const body = Buffer.from(form(args.join('\n')))
       const pieces = Array.from({ length: Math.ceil(body.length / size) }, (_, at) => body.subarray(at * size, (at + 1) * size))
       assert.deepEqual(await argumentsOfBody(request(pieces).exchange, 'B'), args)

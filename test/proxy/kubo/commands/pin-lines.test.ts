@@ -30,7 +30,7 @@ function line({ cid, mode, name }: Pin, { format, isQuiet, showsNames, cidBase }
 
 test('the lines of a page are those of its pins, each written in the plain way', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(listedPins, { maxLength: 400, size: 'max' }), listOptions, async (pins, options) => {
+    fc.property(fc.array(listedPins, { maxLength: 400, size: 'max' }), listOptions, async (pins, options) => {
       const pages = await collect(pagesOf(streamOf(pins)))
       for (const mode of ['recursive', 'direct'] as const) {
         const lines = new PinLines(mode, options)

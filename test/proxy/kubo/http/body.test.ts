@@ -22,8 +22,8 @@ function chunked(chunks: readonly Uint8Array[], extra: string, trailer: string):
   return Buffer.concat([...parts, Buffer.from(`0\r\n${trailer}\r\n`)])
 }
 
-test('chunks end where they end, whatever pieces they come in, and give back their content', () => {
-  fc.assert(
+test('chunks end where they end, whatever pieces they come in, and give back their content', async () => {
+  await fc.assert(
     fc.property(contents, extension, fc.constantFrom('', 'A: b\r\n', 'A: b\r\nC: d\r\n'), sizes, (chunks, extra, trailer, pieces) => {
       const body = new Body({ kind: 'chunked' })
       const bytes = chunked(chunks, extra, trailer)
@@ -67,7 +67,7 @@ test('what two readers could read in two ways is broken, and nothing behind it i
   }
 })
 
-test('the fast path and the slow path agree on every body, valid or not', () => {
+test('the fast path and the slow path agree on every body, valid or not', async () => {
   const piece = fc.constantFrom(
     '0',
     '3',
@@ -86,7 +86,7 @@ test('the fast path and the slow path agree on every body, valid or not', () => 
     'abc',
     '3\r\nabc\r\n'
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 12 }), pieces => {
       const bytes = Buffer.from(`${pieces.join('')}\r\n`)
       const short = new Body({ kind: 'chunked' })
@@ -118,8 +118,8 @@ const answers: readonly (readonly [method: string, text: string])[] = [
   ['GET', 'HTTP/1.1 307 Temporary Redirect\r\nLocation: /\r\nContent-Length: 0\r\n\r\n']
 ]
 
-test('answers are forwarded byte for byte, and the connection is idle exactly after the last one', () => {
-  fc.assert(
+test('answers are forwarded byte for byte, and the connection is idle exactly after the last one', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...answers), { minLength: 1, maxLength: 5 }), sizes, (sent, pieces) => {
       const forwarded: Buffer[] = []
       const ended: number[] = []
@@ -150,8 +150,8 @@ test('an answer leaves before it is understood, and one whose head is rewritten 
   }
 })
 
-test('a head that is rewritten is rewritten in whatever pieces it comes, and nothing else is', () => {
-  fc.assert(
+test('a head that is rewritten is rewritten in whatever pieces it comes, and nothing else is', async () => {
+  await fc.assert(
     fc.property(sizes, pieces => {
       const forwarded: Buffer[] = []
       const reader = new ResponseParser({ forward: bytes => forwarded.push(bytes) })

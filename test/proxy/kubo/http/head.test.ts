@@ -130,8 +130,8 @@ const piece = fc.constantFrom(
 const heads = fc.array(piece, { maxLength: 24 }).map(pieces => `${pieces.join('')}\r\n\r\n`)
 
 describe('whatever comes', () => {
-  test('a head is read or refused, never anything else', () => {
-    fc.assert(
+  test('a head is read or refused, never anything else', async () => {
+    await fc.assert(
       fc.property(heads, text => {
         const end = endOfHead(Buffer.from(text, 'latin1'), 0)
         const head = readHead(text.slice(0, end))
@@ -144,8 +144,8 @@ describe('whatever comes', () => {
     )
   })
 
-  test('a head ends behind its first empty line, in whatever pieces it comes', () => {
-    fc.assert(
+  test('a head ends behind its first empty line, in whatever pieces it comes', async () => {
+    await fc.assert(
       fc.property(heads, fc.nat(40), (text, from) => {
         const bytes = Buffer.from(text, 'latin1')
         const [found = ''] = /^.*?\n\r?\n/s.exec(text) ?? []
@@ -182,14 +182,14 @@ test('a head takes linear time, also to change it', async () => {
   }
 })
 
-test('a changed head keeps every byte that was not to be changed', () => {
+test('a changed head keeps every byte that was not to be changed', async () => {
   const head = 'POST / HTTP/1.1\r\nhost:  x \r\nORIGIN:\thttp://a\r\nKeep: \r\n\r\n'
   assert.equal(
     changedHead(head, name => (name === 'origin' ? 'http://b' : name === 'keep' ? null : 'x')),
     'POST / HTTP/1.1\r\nhost:  x \r\nORIGIN:\thttp://b\r\n\r\n'
   )
   const line = fc.stringMatching(/^[!-~]{1,8}:[ \t]*[ -~]{0,12}$/)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(line, { maxLength: 6 }), lines => {
       const text = `POST / HTTP/1.1\r\n${lines.map(line => `${line}\r\n`).join('')}\r\n`
       assert.equal(

@@ -8,7 +8,7 @@ import { collect } from '../../../support/stream.ts'
 test('lines are the same in whatever pieces they come, the last one without an end too', async () => {
   const pieces = fc.array(fc.constantFrom('a', 'bc', '\n', '\n\n', 'é', ''), { maxLength: 20 })
   await fc.assert(
-    fc.asyncProperty(pieces, async pieces => {
+    fc.property(pieces, async pieces => {
       async function* stream() {
         for (const piece of pieces) yield Buffer.from(piece)
       }

@@ -63,7 +63,7 @@ async function socketPair(): Promise<Pair> {
 async function read(socket: Socket, bytes: number): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
-  socket.on('data', chunk => {
+  socket.on('data', (chunk: Buffer) => {
     chunks.push(chunk)
     length += chunk.length
   })

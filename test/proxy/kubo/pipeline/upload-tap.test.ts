@@ -41,7 +41,7 @@ async function tapped(command: 'add' | 'dag/import', files: readonly Uint8Array[
 
 test('the leaves of files are found, however the form is split', () =>
   fc.assert(
-    fc.asyncProperty(contents, pieceBytes, async (files, step) => {
+    fc.property(contents, pieceBytes, async (files, step) => {
       const chunksOf = (file: Buffer) =>
         Array.from({ length: Math.ceil(file.length / chunkBytes) }, (_, at) => file.subarray(at * chunkBytes, (at + 1) * chunkBytes))
       assert.deepEqual(
@@ -60,7 +60,7 @@ test('with a mode or time, only files of several chunks have leaves', async () =
 
 test('a damaged archive gives only intact blocks, and does not affect the next one', () =>
   fc.assert(
-    fc.asyncProperty(contents, pieceBytes, fc.array(fc.tuple(fc.nat(), fc.nat(255))), async (files, step, changes) => {
+    fc.property(contents, pieceBytes, fc.array(fc.tuple(fc.nat(), fc.nat(255))), async (files, step, changes) => {
       const blocks = files.map(bytes => blockOf(bytes))
       const damaged = archiveOf(blocks)
       for (const [at, byte] of changes) damaged[at % damaged.length] = byte

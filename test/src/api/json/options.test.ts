@@ -86,8 +86,8 @@ suite('pin options in a query', () => {
     assert.match(refusal('origins=/ip4/1.2.3.4/tcp/4001'), /^parameter origins invalid: .*\/p2p\//)
   })
 
-  test('survive the wire', () => {
-    fc.assert(
+  test('survive the wire', async () => {
+    await fc.assert(
       fc.property(pinOptions(), options => {
         const { expireInMs: _duration, ...withoutDuration } = options
         const expected = options.expireAt === undefined ? options : withoutDuration

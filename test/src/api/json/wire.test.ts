@@ -119,8 +119,8 @@ suite('a pin', () => {
       )
   })
 
-  test('survives the wire, whatever it holds', () => {
-    fc.assert(fc.property(pins(), pin => assert.deepEqual(pinFromJson(overTheWire(pinToJson(pin))), pin)))
+  test('survives the wire, whatever it holds', async () => {
+    await fc.assert(fc.property(pins(), pin => assert.deepEqual(pinFromJson(overTheWire(pinToJson(pin))), pin)))
   })
 })
 
@@ -174,18 +174,18 @@ suite('a status', () => {
     assert.equal(pinStatusJson.read(odd, 'answer').peers.get(peerA)?.status, 'undefined')
   })
 
-  test('survives the wire, whatever it holds', () => {
-    fc.assert(
+  test('survives the wire, whatever it holds', async () => {
+    await fc.assert(
       fc.property(pinStatuses(), status => assert.deepEqual(pinStatusJson.read(overTheWire(pinStatusToJson(status)), 'answer'), status))
     )
   })
 
-  test('its fast writers give the same text as its tables', () => {
+  test('its fast writers give the same text as its tables', async () => {
     const [statusTable, copyTable] = [
       object<PinStatus>(pinStatusJson.fields),
       object<Omit<PeerStatus, 'isUnavailable' | 'fault'>>(peerStatusJson.fields)
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(pinStatuses(), status => {
         // Only the fast writer sorts metadata.
         const plain = { ...status, metadata: { a: 'b' } }
@@ -196,8 +196,8 @@ suite('a status', () => {
     )
   })
 
-  test('a line of a list is the same text, also of peers that changed their name or have details to report', () => {
-    fc.assert(fc.property(pinStatuses(), status => assert.equal(pinStatusLine(status), JSON.stringify(pinStatusToJson(status)))))
+  test('a line of a list is the same text, also of peers that changed their name or have details to report', async () => {
+    await fc.assert(fc.property(pinStatuses(), status => assert.equal(pinStatusLine(status), JSON.stringify(pinStatusToJson(status)))))
     const [peer, copy] = [...pinStatusJson.read(goStatus, 'answer').peers][0] ?? assert.fail()
     for (const change of [
       {},
@@ -254,8 +254,8 @@ test('a fault too large for a header keeps its code', () => {
   }
 })
 
-test('any text fits into a header and loses no more than its line breaks', () => {
-  fc.assert(
+test('any text fits into a header and loses no more than its line breaks', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme', maxLength: 100 }), text => {
       const header = toHeaderText(text)
       assert.doesNotMatch(header, /[^\t\x20-\x7e\x80-\xff]/)

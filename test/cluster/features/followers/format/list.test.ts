@@ -92,7 +92,7 @@ test('a list that lies is refused with the reason', async () => {
   assert.throws(() => decodeRoot(content), /leads to no shard/)
 })
 
-test('damaged blocks end as an error, and never as another list', () => {
+test('damaged blocks end as an error, and never as another list', async () => {
   const { root, blocks } = listOf(40, { bits: 0 })
   const rootBlock = blocks.get(root) ?? new Uint8Array()
   const shard = blocks.get(decodeRoot(rootBlock).shards[0]?.link ?? root) ?? new Uint8Array()
@@ -109,7 +109,7 @@ test('damaged blocks end as an error, and never as another list', () => {
       }
     }
   }
-  fc.assert(fc.property(damage, check), { seed: 5, numRuns: 300 })
+  await fc.assert(fc.property(damage, check), { seed: 5, numRuns: 300 })
   assert.throws(() => decodeShard(new Uint8Array(1 << 20).fill(0x81), { index: 0, bits: 0 }))
 })
 
