@@ -56,7 +56,9 @@ async function buildRocksDb(folder: string): Promise<void> {
 async function buildIpfsCluster(folder: string): Promise<void> {
   const module = 'github.com/ipfs-cluster/ipfs-cluster'
   // "require" in place of "go install", which needs the list of versions, and not every module proxy has it.
-  await writeFile(join(folder, 'go.mod'), `module build\ngo 1.27\nrequire ${module} v${ipfsClusterVersion}\n`)
+  // The version of swiss that ipfs-cluster asks for does not compile with Go 1.27.
+  const required = [`${module} v${ipfsClusterVersion}`, 'github.com/cockroachdb/swiss v0.0.0-20260820225851-333444432258']
+  await writeFile(join(folder, 'go.mod'), ['module build', 'go 1.27', ...required.map(line => `require ${line}`), ''].join('\n'))
   const commands = ['service', 'ctl'].map(name => `${module}/cmd/ipfs-cluster-${name}`)
   await run('go', ['build', '-mod=mod', '-o', '.', ...commands], { cwd: folder })
 }
