@@ -23,5 +23,12 @@ export const intendedDifferences: readonly IntendedDifference[] = [
       type: 'correction',
       reason: 'The upload was stored before it was refused, and so removed a manual pin of the same content.'
     })
-  )
+  ),
+  {
+    step: 'tokens: flotilla pin rm $one --owner ann',
+    old: ['out $one  1 request removed  ann/one'],
+    new: ['out $one  1 request removed, still pinned for 1 other  ann/one'],
+    type: 'addition',
+    reason: 'The line says that the pin stays.'
+  }
 ]
