@@ -51,7 +51,9 @@ test('uploads alone reveal a hung disk: the IPFS proxy hands them to another mem
   const upload = async (api: string) => {
     const body = new FormData()
     body.append('file', new Blob([crypto.randomUUID()]))
-    return (await fetch(`${api}/add?progress=false`, { method: 'POST', body, signal: AbortSignal.timeout(90_000) })).text()
+    // Only one of the two Kubos can take the upload.
+    const url = `${api}/add?progress=false&replication-min=1&replication-max=-1`
+    return (await fetch(url, { method: 'POST', body, signal: AbortSignal.timeout(90_000) })).text()
   }
   await untilHealthy(world)
 

@@ -135,7 +135,7 @@ test('a Kubo with another key gets nothing either', async () => {
   await fetchAgain()
   await until('the key is noticed', async () => (await keyProblem()) === undefined, timeoutMs)
   await assertGetsNothing()
-  const large = await beginUpload(`http://127.0.0.1:${first.rest.split('/').at(-1)}/add?${oneIsEnough}`, randomBytes(16 << 20), {
+  const large = await beginUpload(`http://127.0.0.1:${first.rest.split('/').at(-1)}/add?wait=committed`, randomBytes(16 << 20), {
     peer: first
   })
   await large.end()
