@@ -84,13 +84,13 @@ test('an explicit "init" in a container still writes the variables, and they sta
   assert.match(await readFile(join(root.path, 'data/flotilla/service.json'), 'utf8'), /hunter2/)
 })
 
-test('a new volume keeps the secret of its first start', async () => {
+test('a new volume keeps the secret of its first start, and is not made with an empty one', async () => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'flotilla-container-'))
-  for (const secret of ['ab'.repeat(32), '']) {
-    const folder = join(root.path, `peer${secret}`)
-    await startIn(root.path, { FLOTILLA_PATH: folder, CLUSTER_SECRET: secret })
-    assert.equal(JSON.parse(await readFile(join(folder, 'service.json'), 'utf8')).cluster.secret, secret)
-  }
+  const folder = join(root.path, 'peer')
+  assert.equal((await startIn(root.path, { FLOTILLA_PATH: folder, CLUSTER_SECRET: '' })).code, 1)
+  const secret = 'ab'.repeat(32)
+  await startIn(root.path, { FLOTILLA_PATH: folder, CLUSTER_SECRET: secret })
+  assert.equal(JSON.parse(await readFile(join(folder, 'service.json'), 'utf8')).cluster.secret, secret)
 })
 
 test('a peer starts with a service.json that is mounted read-only, and gets an identity beside it', async () => {

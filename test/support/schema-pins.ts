@@ -10,8 +10,8 @@ import { testCid } from './cids.ts'
 
 type Schema = z.core.JSONSchema.JSONSchema
 
-/** Fields that no import restores: the version counts changes in one cluster, and preferred peers and the matches of a filter are not stored. */
-export const transientFields = ['version', 'user_allocations', 'matched']
+/** Fields that no import restores. The version counts changes in one cluster, and the others belong to one call and are not stored. */
+export const transientFields = ['version', 'user_allocations', 'matched', 'requests_left']
 
 /** @param holder the only member of the cluster that gets the pins */
 export function schemaPins(holder: PeerId): readonly Json[] {

@@ -202,7 +202,7 @@ for (const engine of ['raft', 'etcd'] as const) {
     })
 
     test('a customer is removed with its requests and no others, also after an interruption, and the trash brings them back', async () => {
-      const [ann, anna, bob] = [await add('ann', { prefix: 'ann' }), await add('anna', { prefix: 'anna' }), await add('bob')]
+      const [ann, anna, bob] = [await add('ann', { prefix: 'ann' }), await add('anna', { prefix: 'ann/a' }), await add('bob')]
       const cids = cidsOf('ann', 300)
       const [shared, nested] = cids as [Cid, Cid]
       const api = await other.as(ann)
@@ -238,7 +238,7 @@ for (const engine of ['raft', 'etcd'] as const) {
       assert.ok(world.proposed.length < 12, `${world.proposed.length} entries`)
       assert.match(world.events.at(-1) ?? '', /^root: the token ann was removed with 300 of its pins/)
       await assert.rejects(one.tokens.get('ann'), /no token/)
-      assert.deepEqual(await Promise.all(cids.slice(0, 3).map(one.names)), [['bob/y', 'operator'], ['anna/z'], []])
+      assert.deepEqual(await Promise.all(cids.slice(0, 3).map(one.names)), [['bob/y', 'operator'], ['ann/a/z'], []])
 
       world.nowMs++
       await (await one.as(anna)).unpin(nested)
