@@ -5,7 +5,6 @@
  * A frame of length zero marks the end. A stream that ends without it was broken: libp2p reports a killed peer as a clean end.
  */
 import type { Stream, StreamMessageEvent } from '@libp2p/interface'
-import { updateWindowByHalves } from './window.ts'
 
 /** A larger frame is not sent, and breaks the stream when it is received. */
 export const frameBytesMax = 16 << 20
@@ -56,7 +55,6 @@ export class Frames {
     this.#stream = stream
     this.#handlers = handlers
     this.#settings = settings
-    updateWindowByHalves(stream)
     stream.addEventListener('message', ({ data }: StreamMessageEvent) => {
       handlers.onActivity()
       for (const chunk of data instanceof Uint8Array ? [data] : data) this.#receive(chunk)

@@ -3,7 +3,6 @@ import type { AbortOptions, MessageStreamDirection, Stream, StreamMessageEvent }
 import { AbstractMultiaddrConnection, type SendResult } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import type { PeerId } from '../../src/types.ts'
-import { updateWindowByHalves } from './window.ts'
 
 export class RelayedConnection extends AbstractMultiaddrConnection {
   readonly #stream: Stream
@@ -13,7 +12,6 @@ export class RelayedConnection extends AbstractMultiaddrConnection {
     const remoteAddr = multiaddr(`/p2p/${relay}/p2p-circuit/p2p/${to}`)
     super({ remoteAddr, direction, log: stream.log.newScope('relayed') })
     this.#stream = stream
-    updateWindowByHalves(stream)
     stream.addEventListener('message', ({ data }: StreamMessageEvent) => this.onData(data))
     stream.addEventListener('drain', () => this.safeDispatchEvent('drain'))
     // Like a socket, a connection is never half-open.

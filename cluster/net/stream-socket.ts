@@ -1,7 +1,6 @@
 /** A libp2p stream as a socket, with everything that Node's HTTP server and its users here need of one. */
 import { Duplex } from 'node:stream'
 import type { Stream, StreamMessageEvent } from '@libp2p/interface'
-import { updateWindowByHalves } from './window.ts'
 
 /** Time for the last written bytes to leave, and for the other side to end too. */
 const endMs = 10_000
@@ -19,7 +18,6 @@ export class StreamSocket extends Duplex {
     super()
     this.remoteAddress = remoteAddress
     this.#stream = stream
-    updateWindowByHalves(stream)
     const endIfEnded = () => {
       if (stream.readableEnded && stream.readBufferLength === 0) this.#endReading()
     }
