@@ -204,6 +204,8 @@ const varying = [
   'events',
   'feed',
   'invite',
+  // The first invitation changes a setting, and only the first cluster makes one.
+  'config',
   'saveState',
   'previewDeny',
   'denyRules',
