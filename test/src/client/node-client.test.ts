@@ -291,8 +291,8 @@ test('nginx hands on each line as it comes', { skip: !nginx && 'nginx is not ins
 test('a line that does not end is not taken for ever', async () => {
   await using server = await serve((_request, response) => {
     response.writeHead(200)
-    const more = () => {
-      if (!response.destroyed) response.write('x'.repeat(1 << 20), more)
+    const more = (error?: Error | null) => {
+      if (!error) response.write('x'.repeat(1 << 20), more)
     }
     more()
   })
