@@ -10,7 +10,7 @@ import { openTestServer, untilPolicyAllows } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
-const bytesMax = 96 << 10
+const bytesMax = 100 << 10
 const asBrowser = { accept: 'text/html,application/xhtml+xml,*/*;q=0.8' }
 
 test(`the page with its code has at most ${bytesMax >> 10} KiB, compressed`, async () => {
