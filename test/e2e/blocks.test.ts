@@ -11,7 +11,7 @@ import { LocalCluster } from '../support/local-cluster.ts'
 import { collect } from '../support/stream.ts'
 import { until } from '../support/until.ts'
 
-// Covers: cluster/tracker/scrub, cluster/copies/pin-checks, cli/commands/pin/recover
+// Covers: cluster/tracker/scrub, cluster/copies/pin-checks.ts, cli/commands/pin/recover.ts
 
 let cluster: LocalCluster
 before(async () => {
