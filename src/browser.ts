@@ -5,7 +5,8 @@ import { ClientCalls } from './client/client-calls.ts'
 import { FetchTransport } from './client/fetch-transport.ts'
 
 export { ClusterError, isFault } from './errors.ts'
-export { parseCid, parseMultiaddr, parsePeerId, parseTarget } from './text/codec.ts'
+export { parseCid, parseMultiaddr, parsePeerId } from './text/codec.ts'
+export { parseTarget } from './text/ipfs-path.ts'
 
 export class FlotillaClient extends ClientCalls {
   /** @throws ClusterError `invalid` if an address is invalid */

@@ -25,7 +25,8 @@ export type { FeedNews } from './client/resuming-feed.ts'
 export type { UploadProgress } from './client/transport.ts'
 export { ClusterError, type Fault, isFault } from './errors.ts'
 export type { Abortable } from './runtime/lifetime.ts'
-export { parseCid, parseMultiaddr, parsePeerId, parseTarget } from './text/codec.ts'
+export { parseCid, parseMultiaddr, parsePeerId } from './text/codec.ts'
+export { parseTarget } from './text/ipfs-path.ts'
 export type * from './types.ts'
 
 type Untyped<Full, Except> = {

@@ -3,6 +3,7 @@ import { exceptedTarget } from '../../cluster/features/followers/volunteer/follo
 import { invalid } from '../../src/errors.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import { isPath, versionsOf } from '../../src/text/codec.ts'
+import { parsePath } from '../../src/text/ipfs-path.ts'
 
 interface Typed {
   readonly except?: readonly string[] | undefined
@@ -29,7 +30,7 @@ function parseException(text: string): string {
   const target = exceptedTarget(text)
   if (target === undefined) return text
   if (!isPath(target)) return target
-  const [, namespace, root] = target.split('/')
+  const { namespace, root } = parsePath(target)
   const way = namespace === 'ipns' ? 'name the CID of the pin, which "ipfs resolve" shows' : `--except ${root} leaves out all of it`
   throw invalid(`--except ${target} is a path, and only whole pins can be left out: ${way}`)
 }

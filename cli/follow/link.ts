@@ -3,6 +3,7 @@ import { resolveTxt } from 'node:dns/promises'
 import { type Link, linkAddressesMax, linkIn, publisherAddress } from '../../src/api/followers.ts'
 import { invalid, messageOf } from '../../src/errors.ts'
 import { withoutLogin } from '../../src/secret.ts'
+import { soleNameOf } from '../../src/text/ipfs-path.ts'
 
 /** The strings of each TXT record of a name. */
 type ResolveTxt = (name: string) => Promise<readonly (readonly string[])[]>
@@ -12,7 +13,7 @@ export async function resolveLink(typed: string, resolve: ResolveTxt = resolveTx
   const text = bareLink(typed)
   const link = linkIn(text)
   if (link !== undefined) return link
-  const domain = text.replace(/^\/ipns\/|^(ipns|https?):\/\//, '').replace(/\/$/, '')
+  const domain = soleNameOf(text) ?? text.replace(/^https?:\/\//, '').replace(/\/$/, '')
   if (!/^(?=.{3,253}$)([a-z0-9_]([a-z0-9_-]*[a-z0-9])?\.)+[a-z][a-z0-9-]*[a-z0-9]$/i.test(domain))
     throw invalid(
       `"${withoutLogin(text).slice(0, 120)}" is no link to a published pinset: expected text like k51…@archive.example:9098, or a domain`

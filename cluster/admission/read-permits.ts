@@ -2,7 +2,7 @@
  * Keeps reads from filling the disk. Kubo stores what it fetches for a read, and no size is known in advance. So the free space is measured
  * while reads run that may fetch, and they are stopped at the reserve of the disk. From then on only what Kubo has is read.
  */
-import { type ReadPermit, rootCidOf } from '../../src/api/read-permits.ts'
+import type { ReadPermit } from '../../src/api/read-permits.ts'
 import { type ClusterError, refused } from '../../src/errors.ts'
 import { emptyCid } from '../../src/kubo/gateway.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -10,6 +10,7 @@ import { AbortScope, deadline, type Tasks, unlessAborted } from '../../src/runti
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { Recent } from '../../src/runtime/recent.ts'
+import { rootCidOf } from '../../src/text/ipfs-path.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Blocks } from '../kubo/blocks.ts'
 import { freeBytesAt, hasReached, type ReportedSpace, type Threshold } from '../reports/member-space.ts'

@@ -8,7 +8,8 @@ import { ClusterError, isFault } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import { tryCid, versionsOf } from '../../src/text/codec.ts'
+import { versionsOf } from '../../src/text/codec.ts'
+import { tryPath } from '../../src/text/ipfs-path.ts'
 import type { Cid, IpfsPath, PeerId } from '../../src/types.ts'
 import type { CopyChecker } from '../kubo/copy-checker.ts'
 import type { Kubo } from '../kubo/kubo.ts'
@@ -74,7 +75,7 @@ export class FailedReads {
 
   /**
    * Returns at once. `peer` may be this peer.
-   * @param path decoded. It is ignored unless it begins with a CID, with or without `/ipfs/`
+   * @param path decoded. It is ignored unless its root is a CID
    */
   report(peer: PeerId, path: string): void {
     const { rpc, tasks } = this.#parts
@@ -102,11 +103,11 @@ export class FailedReads {
   async #check(path: string, throttle: Throttle): Promise<void> {
     const { clock } = this.#parts
     const { signal } = throttle
-    const [first = '', ...names] = path.replace(/^(\/ip(fs|ld)\/|ipfs:\/*)/, '').split('/')
-    const root = tryCid(first)
-    if (root === undefined) return
+    const parsed = tryPath(path)
+    if (parsed === undefined || parsed.namespace === 'ipns') return
+    const { root, segments } = parsed
     try {
-      const target = await this.#resolve(root, names.filter(Boolean), signal)
+      const target = await this.#resolve(root, segments, signal)
       const id = `${target.cid} ${target.isResolved}`
       if (clock.monotonicMs() < (this.#quietUntilMs.get(id) ?? Number.NEGATIVE_INFINITY)) return
       await this.#repairBelow(root, target, throttle).finally(() => this.#quietUntilMs.set(id, clock.monotonicMs() + quietMs))

@@ -6,10 +6,10 @@
  */
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { HolderSearch } from '../../src/api/proxy-failover.ts'
-import { rootCidOf } from '../../src/api/read-permits.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { versionsOf } from '../../src/text/codec.ts'
+import { rootCidOf } from '../../src/text/ipfs-path.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { ReadPermits } from '../admission/read-permits.ts'
 import type { Denylist } from '../kubo/denylist.ts'

@@ -5,7 +5,7 @@
  * `objectsForPaths`). The last argument is no path. So an error that names it proves that all others have passed.
  */
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
-import { tryCid } from '../../src/text/codec.ts'
+import { tryPath } from '../../src/text/ipfs-path.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Blocks } from './blocks.ts'
 import type { Transport } from './transport.ts'
@@ -32,7 +32,9 @@ export class Denylist {
 
   /** `false` also if Kubo does not say. @throws only the reason of `signal` */
   async allows(path: string, { signal }: Abortable): Promise<boolean> {
-    const cid = tryCid(path.replace(/^\/ipfs\//, ''))
+    const parsed = tryPath(path)
+    // Kubo has separate rules for each namespace.
+    const cid = parsed?.namespace === 'ipfs' && parsed.segments.length === 0 ? parsed.root : undefined
     if (cid !== undefined && (await unlessAborted(this.#askTogether(cid), signal))) return true
     const presence = await this.#parts.blocks.presenceOf(path, { signal })
     return presence === 'present' || presence === 'absent'

@@ -2,7 +2,8 @@
 import { z } from 'zod'
 import { type GatewayConfig, type OwnName, type Resolution, resolutionOf } from '../../src/api/gateway-hosts.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { tryCid, tryPeerId } from '../../src/text/codec.ts'
+import { tryPeerId } from '../../src/text/codec.ts'
+import { tryPath } from '../../src/text/ipfs-path.ts'
 import { KuboError, type Transport } from './transport.ts'
 
 const resolved = z.object({ Path: z.string() })
@@ -54,15 +55,13 @@ export class KuboNames {
         if (error.message.includes('more than one IPFS content path')) return { kind: 'unknown', isAmbiguous: true }
         return { kind: /could not find a TXT record|missing a DNSLink record/.test(error.message) ? 'absent' : 'unknown' }
       }
-      const [namespace, first = '', ...rest] = value.split('/').filter(segment => segment !== '' && segment !== '.')
-      if (rest.includes('..')) break
-      path.unshift(...rest)
-      const root = namespace === 'ipfs' ? tryCid(first) : undefined
-      if (root !== undefined) return { kind: 'found', root, path }
-      if (namespace !== 'ipns') break
-      const own = ownName?.(first)
+      const target = tryPath(value, { bare: 'none' })
+      if (target === undefined || target.namespace === 'ipld') break
+      path.unshift(...target.segments)
+      if (target.namespace !== 'ipns') return { kind: 'found', root: target.root, path }
+      const own = ownName?.(target.root)
       if (own !== undefined) return resolutionOf(own, path)
-      next = first
+      next = target.root
     }
     return { kind: 'broken' }
   }

@@ -2,12 +2,13 @@
  * Remembers what clients have uploaded and pinned through this member. With one Kubo, such content is whole when the client links it into
  * MFS, which fetches only the root. Here the upload may have gone to another member, or the pin to other holders, so it is fetched first.
  */
-import { type ReadPermit, rootCidOf } from '../../src/api/read-permits.ts'
+import type { ReadPermit } from '../../src/api/read-permits.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import { multihashOf, parseCid } from '../../src/text/codec.ts'
+import { rootCidOf } from '../../src/text/ipfs-path.ts'
 import type { Cid, IpfsPath } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { Pinset } from '../state/pinset.ts'
@@ -56,7 +57,7 @@ export class UploadedContent {
     return root !== undefined && (await this.#parts.store.get(rowOf(root))) !== undefined
   }
 
-  /** See `LeaseApi.fetchWhole`. @param path begins with `/ipfs/` */
+  /** See `LeaseApi.fetchWhole`. @param path in its canonical form */
   async fetchWhole(path: string, { signal }: Abortable): Promise<void> {
     const { kubo, reads } = this.#parts
     const root = rootCidOf(path)

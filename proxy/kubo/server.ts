@@ -457,7 +457,7 @@ class IpfsProxy implements OpenServer {
   #passOrRelay(sent: RequestHead, client: Client): Decision {
     const { path, ports, address, caller, relay } = client
     const runner = this.#runnerFor(client)
-    const head = sent.target.includes('ipns') && readsByPath(path) ? this.#names.withPaths(sent) : sent
+    const head = readsByPath(path) ? this.#names.withPaths(sent) : sent
     const read = path === undefined ? undefined : contentReadOf(head, path)
     if (read === undefined) return runner.pass(head, ports)
     const reader = { runner, ports, address, hasToken: caller !== undefined, isMember: relay !== undefined }

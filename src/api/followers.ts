@@ -7,6 +7,7 @@ import { invalid, tryParse } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import { withoutLogin } from '../secret.ts'
 import { parseCid } from '../text/codec.ts'
+import { soleNameOf } from '../text/ipfs-path.ts'
 import type { Cid } from '../types.ts'
 import type { Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
@@ -110,10 +111,8 @@ export function linkText({ ipns, addresses }: Link): string {
 
 /** @returns `undefined` if the text has no IPNS name, and so may be a domain @throws ClusterError `invalid` for a wrong address */
 export function linkIn(text: string): Link | undefined {
-  const [ipns = '', list = '', ...more] = text
-    .trim()
-    .replace(/^\/ipns\/|^ipns:\/\//, '')
-    .split('@')
+  const [name = '', list = '', ...more] = text.trim().split('@')
+  const ipns = soleNameOf(name) ?? name
   if (!isIpnsName(ipns) || more.length > 0) return undefined
   const given = list.split(',').filter(address => address !== '')
   if (given.length > linkAddressesMax) throw invalid(`a link has at most ${linkAddressesMax} addresses`)

@@ -1,6 +1,4 @@
 /** What the IPFS proxy and the gateway need before a read reaches this peer's Kubo, which stores every block that it fetches. */
-import { tryCid } from '../text/codec.ts'
-import type { Cid } from '../types.ts'
 
 export interface ReadAdmission {
   /**
@@ -20,9 +18,4 @@ export interface ReadPermit extends Disposable {
   readonly mustBeOffline: boolean
   /** Aborts with ClusterError `refused` when the read must stop, because Kubo has become full. */
   readonly signal: AbortSignal
-}
-
-/** `undefined` if the path begins with a name, or is one of MFS. */
-export function rootCidOf(contentPath: string): Cid | undefined {
-  return tryCid(/^(?:\/ip(?:fs|ld)\/|ipfs:\/*)?([^/]*)/.exec(contentPath)?.[1] ?? '')
 }

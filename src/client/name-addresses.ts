@@ -1,6 +1,7 @@
 /** Where a browser opens a name, and the DNS records that lead a domain to it. */
 
 import { currentVersion, type Name } from '../api/names.ts'
+import { tryPath } from '../text/ipfs-path.ts'
 import { serviceAddressOf } from '../text/service-address.ts'
 import type { PeerInfo } from '../types.ts'
 
@@ -56,7 +57,7 @@ export function dnsRecords({ id, tracking }: Name, domain: string, peer: Peer): 
           : { name, type: 'CNAME', value: `${host}.` }
   const link = id === null ? tracking?.source : `/ipns/${id}`
   // A DNSLink that is tracked must not be replaced by one that leads to itself.
-  if (link === undefined || link.split('/')[2] === domain) return [address]
+  if (link === undefined || tryPath(link)?.root === domain) return [address]
   return [address, { name: `_dnslink.${name}`, type: 'TXT', value: `dnslink=${link}` }]
 }
 

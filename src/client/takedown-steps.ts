@@ -8,6 +8,7 @@ import { type ClusterError, isFault } from '../errors.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import { inParallel } from '../runtime/pool.ts'
 import { isPath, multihashOf } from '../text/codec.ts'
+import { parsePath } from '../text/ipfs-path.ts'
 import { withPlainDots } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../types.ts'
 
@@ -117,8 +118,9 @@ export async function resolveReported(api: Pick<Api, 'resolve'>, target: Cid | I
   for (const path of new Set([target, withPlainDots(target)])) {
     failure = undefined
     const cid = await resolve(path)
+    const { namespace, segments, hasTrailingSlash } = parsePath(path)
     // A raw block is a file.
-    const mayBePage = /^\/ipns\/[^/]+\/./.test(path) && !(cid && (cid.startsWith('bafk') || path.endsWith('/')))
+    const mayBePage = namespace === 'ipns' && segments.length > 0 && !(cid && (cid.startsWith('bafk') || hasTrailingSlash))
     const cids = [cid, mayBePage ? await resolve(path.replace(/\/?$/, '.html')) : undefined].filter(cid => cid !== undefined)
     if (cids.length > 0) return cids
   }

@@ -73,9 +73,12 @@ const slowPrefixes = '9kKzZQ'
 /** A prefix and four bytes. The library refuses a shorter text by an exception, which takes longer than to parse a CID. */
 const cidLengthMin = 5
 
+function isOutOfRange(text: string): boolean {
+  return text.length < cidLengthMin || (text.length > slowDigitsMax && slowPrefixes.includes(text.charAt(0)))
+}
+
 function decodeCid(text: string): CID | undefined {
-  if (text.length < cidLengthMin) return undefined
-  if (text.length > slowDigitsMax && slowPrefixes.includes(text.charAt(0))) return undefined
+  if (isOutOfRange(text)) return undefined
   try {
     // A CID of version 0 has no prefix, so no decoder begins with its "Q". The library then uses base58btc.
     return CID.parse(text, decoders.get(String.fromCodePoint(text.codePointAt(0) ?? 0)))
@@ -110,6 +113,39 @@ export function tryCid(text: string): Cid | undefined {
   } catch {
     return undefined
   }
+}
+
+/** As {@link tryCid}, and also the irregular texts that Kubo takes for a CID (go-cid, `Decode`), such as version 0 with the prefix of a base. */
+export function tryKuboCid(text: string): Cid | undefined {
+  const regular = tryCid(text)
+  if (regular !== undefined || isOutOfRange(text)) return regular
+  try {
+    const bytes = decodeLeniently(text)
+    return bytes && cidFromBytes(CID.decode(bytes).bytes)
+  } catch {
+    return undefined
+  }
+}
+
+/** The bases of RFC 4648. `restBytes` has the bytes that Go gets from an incomplete group, by the number of its digits. */
+const groupedBases = [
+  { prefixes: 'bBcC', zero: 'a', groupBytes: 5, restBytes: [0, 0, 1, 0, 2, 3, 0, 4] },
+  { prefixes: 'vVtT', zero: '0', groupBytes: 5, restBytes: [0, 0, 1, 0, 2, 3, 0, 4] },
+  { prefixes: 'mMuU', zero: 'A', groupBytes: 3, restBytes: [0, 0, 1, 2] }
+] as const
+
+/** Go skips line ends in base 32 and 64, ignores the bits after the last byte, and adds leading zeros in base 2. @throws Error */
+function decodeLeniently(text: string): Uint8Array | undefined {
+  const prefix = String.fromCodePoint(text.codePointAt(0) ?? 0)
+  const decoder = decoders.get(prefix)
+  if (prefix === '0') return decoder?.decode(text.slice(1).padStart(8 * Math.ceil((text.length - 1) / 8) + 1, '0'))
+  const base = groupedBases.find(({ prefixes }) => prefixes.includes(prefix))
+  if (base === undefined) return decoder?.decode(text)
+  const digits = text.slice(1).replace(/[\r\n=]/g, '')
+  const groupDigits = base.restBytes.length
+  const groups = Math.floor(digits.length / groupDigits)
+  const bytes = decoder?.decode(prefix + digits.padEnd((groups + 1) * groupDigits, base.zero))
+  return bytes?.slice(0, groups * base.groupBytes + (base.restBytes[digits.length % groupDigits] ?? 0))
 }
 
 /** The canonical text of a decoded CID. */
@@ -208,21 +244,6 @@ export function parseMultiaddr(text: string): Multiaddr {
     throw invalid(`"${shorten(withoutLogin(text))}" is not a multiaddress: expected text like /ip4/127.0.0.1/tcp/9096`)
   }
   return text as Multiaddr
-}
-
-/** Parses a CID, or a path under /ipfs, /ipns or /ipld. `/ipfs/<cid>` is returned as the CID. @throws ClusterError `invalid` */
-export function parseTarget(text: string): Cid | IpfsPath {
-  const bare = tryCid(text)
-  if (bare !== undefined) return bare
-  const [, namespace, root, ...rest] = text.split('/')
-  const isPath =
-    text.startsWith('/') && (namespace === 'ipfs' || namespace === 'ipns' || namespace === 'ipld') && root !== undefined && root !== ''
-  if (!isPath) {
-    throw invalid(`"${shorten(text)}" is neither a CID nor a path: expected bafybei…, Qm…, /ipfs/<cid>/… or /ipns/<name>`)
-  }
-  if (namespace === 'ipns') return text as IpfsPath
-  const cid = parseCid(root)
-  return rest.some(part => part !== '') ? (text as IpfsPath) : cid
 }
 
 /** Whether Kubo still has to resolve `target`. */

@@ -1,12 +1,14 @@
 /**
  * Reads CIDs and paths as people type, copy and save them: plain, in quotes, as `ipfs://…`, or as the URL of a gateway. Arguments and files
- * are read by the same functions. An error is one sentence that says what was expected.
+ * are read by the same functions, which undo what browsers and people add, and leave the path itself to `ipfs-path.ts`.
+ * An error is one sentence that says what was expected.
  */
 
 import { invalid } from '../errors.ts'
 import { withoutLogin } from '../secret.ts'
 import type { Cid, IpfsPath } from '../types.ts'
-import { isPath, parseCid, parseTarget, tryCid } from './codec.ts'
+import { isPath, parseCid, tryCid } from './codec.ts'
+import { parseTarget } from './ipfs-path.ts'
 
 /** @throws ClusterError `invalid` */
 export function typedTarget(text: string): Cid | IpfsPath {
@@ -21,7 +23,7 @@ function readTarget(text: string, takesSites: boolean): Cid | IpfsPath {
     .replace(/^web\+(?=ip[fn]s:)/i, '')
     .replace(/^dweb:\/*(?=ip[fn]s\/)/i, '/')
   if (secondAddress.test(bare)) throw invalid('expected one address, and found several: put each on its own line')
-  const uri = /^(ipfs|ipns):(?:\/\/|\/)?(?:(ipfs|ipns)\/)?([^?#]*)/i.exec(bare)
+  const uri = /^(ipfs|ipns|ipld):(?:\/\/|\/)?(?:(ipfs|ipns)\/)?([^?#]*)/i.exec(bare)
   if (uri !== null) return targetOf(`/${(uri[2] ?? uri[1] ?? '').toLowerCase()}/${decoded(uri[3] ?? '', text)}`)
   if (/^https?:\/\//i.test(bare)) return targetOf(gatewayPath(bare, takesSites))
   // After a bare CID, `?` and `#` begin a query or a fragment. Elsewhere they can be a part of a file name.

@@ -343,7 +343,7 @@ suite('the IPFS proxy', () => {
     ]
     for (const name of [...others, 'swarm/peers', 'log/tail', 'new/command', 'filestore/ls', 'name/publish', 'p2p/listen', 'diag/profile'])
       for (const may of ['read', 'pin'] as const) assert.match(refusal(may, 'a/', name) ?? '', /does not allow/, name)
-    for (const name of Object.keys(readable)) assert.equal(refusal('read', 'a/', name, '?arg=/ipfs/x'), undefined)
+    for (const name of Object.keys(readable)) assert.equal(refusal('read', 'a/', name, `?arg=/ipfs/${cid}`), undefined)
   })
 
   test('the refusal names the path that a secret needs, except to a customer', () => {
@@ -358,9 +358,10 @@ suite('the IPFS proxy', () => {
       '',
       '?arg=/',
       '?arg=/ipfs/',
-      '?arg=/ipfs/x/../../secret',
-      '?arg=/ipfs/x/%2e%2e/%2e%2e',
-      '?arg=/ipfs/x&arg=/secret'
+      '?arg=/ipfs/secret',
+      `?arg=/ipfs/${cid}/../../secret`,
+      `?arg=/ipfs/${cid}/%2e%2e/%2e%2e`,
+      `?arg=/ipfs/${cid}&arg=/secret`
     ])
       assert.match(refusal('read', 'a/', 'files/stat', query) ?? '', /does not allow files\/stat/, query)
   })

@@ -2,8 +2,8 @@
 import { lstat } from 'node:fs/promises'
 import { invalid, refused } from '../../../src/errors.ts'
 import { writeAtomically } from '../../../src/runtime/files.ts'
-import { isPath, parseCid } from '../../../src/text/codec.ts'
 import { counted } from '../../../src/text/counted.ts'
+import { parsePath } from '../../../src/text/ipfs-path.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import type { ReaderOptions } from '../../backup/files/block-reader.ts'
@@ -134,14 +134,14 @@ interface OpenPath extends Session {
 }
 
 async function openPath({ target, path }: FilesCall, ahead: ReaderOptions['ahead']): Promise<OpenPath> {
-  const [namespace, root = '', ...names] = (isPath(path) ? path : `/ipfs/${path}`).split('/').filter(Boolean)
+  const { namespace, root, segments } = parsePath(path)
   if (namespace === 'ipns') throw invalid('a backup is read by CID, not by name: flotilla backup ls TARGET latest lists its pins')
   const { FileTree, resolveEntry } = await import('../../backup/files/file-tree.ts')
   await using stack = new AsyncDisposableStack()
   const session = stack.use(await openRepository(target, 'restore'))
   const { signal } = session.repository.options
   const blocks = stack.use(await session.repository.openBlocks())
-  const link = await resolveEntry(blocks, parseCid(root), names, { signal })
+  const link = await resolveEntry(blocks, root, segments, { signal })
   const owned = stack.move()
   return { ...session, blocks, link, tree: new FileTree(blocks, { ahead, signal }), [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }

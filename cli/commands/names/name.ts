@@ -14,6 +14,7 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, refused, tryParse } from '../../../src/errors.ts'
 import { isPath } from '../../../src/text/codec.ts'
 import { counted } from '../../../src/text/counted.ts'
+import { parsePath } from '../../../src/text/ipfs-path.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
@@ -166,7 +167,7 @@ const trackCommand = command({
       .epilogue('The old version stays until the new one has its copies. "name rm" stops tracking.'),
   async handler(options) {
     const source = sourceOf(options.source)
-    const [, , root = ''] = source.split('/')
+    const { root } = parsePath(source)
     const label = labelOf(options.name ?? (root.includes('.') ? root.toLowerCase() : `ipns-${root.slice(-8)}`))
     const bytesMax = options.maxBytes === undefined ? undefined : parseSize('--max-bytes', options.maxBytes)
     const settings = { ...settingsOf(options), bytesMax }
@@ -252,6 +253,6 @@ function sourceOf(text: string): IpfsPath {
   const isGateway = /\/ip[fn]s\/|\.ip[fn]s\.[^/]*\.|\.ip[fn]s\.localhost/.test(bare) && bare.includes('://')
   const isPrefixed = /^\/|^ip[fn]s:|^(baf|Qm)\w{40,}(\/|$)/i.test(bare) || isGateway
   const source = typedTarget(isPrefixed ? bare : `/ipns/${bare.replace(/^https?:\/\//i, '')}`)
-  if (isPath(source) && source.startsWith('/ipns/')) return source
+  if (isPath(source) && parsePath(source).namespace === 'ipns') return source
   throw invalid('a CID never changes, so pin it instead: expected /ipns/KEY, or a domain with a DNSLink')
 }

@@ -2,6 +2,7 @@
 import type { Argv } from 'yargs'
 import { defaultKeep, type NameSettings, parseDomain, versionTextMax } from '../../../src/api/names.ts'
 import { invalid } from '../../../src/errors.ts'
+import { soleNameOf } from '../../../src/text/ipfs-path.ts'
 import { pinOptionsOf } from '../pin/options.ts'
 
 interface SettingsArguments {
@@ -42,7 +43,7 @@ export function wholeNumber(option: string, value: number | undefined): number |
 
 /** An empty label mostly comes from an unset variable. @throws ClusterError `invalid` */
 export function labelOf(text: string): string {
-  const label = text.trim().replace(/^(\/ipns\/|ipns:\/\/)(.+?)\/?$/, '$2')
+  const label = soleNameOf(text.trim()) ?? text.trim()
   if (label === '') throw invalid('the name is empty: expected a label such as books')
   return label
 }

@@ -7,7 +7,6 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
 import { type ListOptions, listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { requestsOf, storedForm, withRequests } from '../../../src/pin-requests.ts'
-import { tryCid } from '../../../src/text/codec.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
@@ -77,8 +76,7 @@ function removedRequests(pin: Pin): string {
 }
 
 function removalOf(argument: string): Removal {
-  const target = typedTarget(argument)
-  return { target: tryCid(/^\/ipfs\/([^/]+)\/?$/.exec(target)?.[1] ?? '') ?? target }
+  return { target: typedTarget(argument) }
 }
 
 async function* removalsInFile(bytes: AsyncIterable<Uint8Array>, options?: ListOptions): AsyncIterable<Removal> {

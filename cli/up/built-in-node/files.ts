@@ -2,7 +2,8 @@
 import { code as dagPbCode, decode, type PBLink } from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import { CID } from 'multiformats/cid'
-import { cidBytes, tryCid } from '../../../src/text/codec.ts'
+import { cidBytes } from '../../../src/text/codec.ts'
+import { tryPath } from '../../../src/text/ipfs-path.ts'
 import type { NodeBlocks, ReadOptions } from './blocks.ts'
 import { rawCode } from './hashes.ts'
 import { RpcError, unsupported } from './rpc-error.ts'
@@ -60,13 +61,11 @@ export async function* fileContentOf(
 
 /** Fetches only the blocks on the way. */
 export async function resolve(blocks: NodeBlocks, path: string, options: ReadOptions): Promise<CID> {
-  if (/^(\/ipns\/|ipns:)/.test(path)) throw unsupported('IPNS')
-  const [root = '', ...names] = path.replace(/^ipfs:\/\/|^\/(ipfs|ipld)\//, '').split('/')
-  const known = tryCid(root)
-  if (known === undefined) throw new RpcError(`invalid path "${path}": invalid cid`)
-  let cid = CID.decode(cidBytes(known))
-  for (const name of names) {
-    if (name === '') continue
+  const parsed = tryPath(path)
+  if (parsed === undefined) throw new RpcError(`invalid path "${path}": invalid cid`)
+  if (parsed.namespace === 'ipns') throw unsupported('IPNS')
+  let cid = CID.decode(cidBytes(parsed.root))
+  for (const name of parsed.segments) {
     const { isFolder, links } = await entryOf(blocks, cid, options)
     const link = isFolder ? links.find(({ Name }) => Name === name) : undefined
     if (link === undefined) throw new RpcError(`no link named "${name}" under ${cid}`)

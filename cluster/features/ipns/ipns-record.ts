@@ -11,7 +11,7 @@ import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { refused } from '../../../src/errors.ts'
 import { decodeFields, encodeFields } from '../../../src/runtime/protobuf.ts'
-import { tryCid } from '../../../src/text/codec.ts'
+import { soleCidOf } from '../../../src/text/ipfs-path.ts'
 import type { Cid } from '../../../src/types.ts'
 import { isSignedByName, type SigningKey } from './keys.ts'
 
@@ -112,7 +112,7 @@ export function ownRecord(bytes: Uint8Array): RecordData & { readonly isV1Compat
 /** {@link verifiedRecord} for a published list. */
 export function readRecord(ipns: string, bytes: Uint8Array): IpnsRecord {
   const { value, sequence, validUntil } = verifiedRecord(ipns, bytes)
-  const root = tryCid(/^\/ipfs\/([^/]+)$/.exec(value)?.[1] ?? '')
+  const root = soleCidOf(value, { bare: 'none' })
   if (root === undefined || !Number.isSafeInteger(sequence)) throw new Error('the record does not lead to a list')
   return { root, sequence, validUntil }
 }

@@ -12,7 +12,8 @@ import {
 } from '../../../src/api/names.ts'
 import { ClusterError, invalid, refused } from '../../../src/errors.ts'
 import type { PinRequest } from '../../../src/pin-requests.ts'
-import { isPath, parseCid } from '../../../src/text/codec.ts'
+import { parseCid } from '../../../src/text/codec.ts'
+import { parsePath } from '../../../src/text/ipfs-path.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
 import type { Edit } from '../../pins/request-edits.ts'
 import { type AgreedName, type AgreedVersion, type NameView, versionKey } from './name-table.ts'
@@ -60,11 +61,10 @@ function isPlainText(text: string): boolean {
 
 /** @param target not under `/ipns/` @throws ClusterError `invalid` */
 export function versionContentOf(target: Cid | IpfsPath): Pick<AgreedVersion, 'cid' | 'path'> {
-  if (!isPath(target)) return { cid: target, path: '' }
-  const [, root = '', ...segments] = target.split('/').filter(segment => segment !== '')
+  const { root, segments } = parsePath(target)
   const path = segments.map(segment => `/${segment}`).join('')
-  if (segments.includes('.') || segments.includes('..') || !isPlainText(path))
-    throw invalid(`the path below the root of a version has at most ${versionTextMax} bytes, and no . or ..: name the CID that it leads to`)
+  if (!isPlainText(path))
+    throw invalid(`the path below the root of a version has at most ${versionTextMax} bytes of plain text: name the CID that it leads to`)
   return { cid: parseCid(root), path }
 }
 

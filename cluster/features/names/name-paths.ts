@@ -1,6 +1,6 @@
 /** Resolves paths that begin with a name of this cluster. */
 import { asPublished, type OwnName, resolutionOf } from '../../../src/api/gateway-hosts.ts'
-import type { IpfsPath } from '../../../src/types.ts'
+import { resolvedPath, tryPath } from '../../../src/text/ipfs-path.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { KuboNames } from '../../kubo/kubo-names.ts'
 
@@ -16,13 +16,13 @@ export function withOwnNames(parts: NamedParts): Pick<Kubo, 'resolve'> {
   const ownName = (name: string): OwnName | undefined => asPublished(parts.ownName(name))
   return {
     async resolve(path, { signal } = {}) {
-      const [, name, rest] = /^\/ipns\/([^/]+)(.*)$/s.exec(path) ?? []
-      if (name === undefined || !hasNames()) return kubo.resolve(path, { signal })
+      const parsed = tryPath(path)
+      if (parsed?.namespace !== 'ipns' || !hasNames()) return kubo.resolve(path, { signal })
+      const { root: name } = parsed
       const own = ownName(name)
       const target = own ? resolutionOf(own) : name.includes('.') ? await kubo.names.resolve(name, { ownName, signal }) : undefined
       // Where the name leads nowhere, Kubo says why.
-      const direct = target?.kind === 'found' ? ['/ipfs', target.root, ...target.path].join('/') + rest : path
-      return kubo.resolve(direct as IpfsPath, { signal }) // it begins with /ipfs/, or is the given path
+      return kubo.resolve(target?.kind === 'found' ? resolvedPath(parsed, target) : path, { signal })
     }
   }
 }

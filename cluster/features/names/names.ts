@@ -38,6 +38,8 @@ import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
 import { Secret } from '../../../src/secret.ts'
+import { isPath } from '../../../src/text/codec.ts'
+import { parsePath, pathText, tryPath } from '../../../src/text/ipfs-path.ts'
 import type { Cid, IpfsPath, PinProgress } from '../../../src/types.ts'
 import type { WaitOptions } from '../../copies/wait.ts'
 import type { EmitEvent } from '../../events/events.ts'
@@ -205,7 +207,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     const { pinset, pins, resolve, emit } = this.#parts
     const { staging: id = newStagingId(), scope, author, signal } = call
     const request = stagingKey(id)
-    const content = versionContentOf(target.startsWith('/ipns/') ? await resolve(target as IpfsPath, { signal }) : target) // it is a path
+    const content = versionContentOf(isPath(target) && parsePath(target).namespace === 'ipns' ? await resolve(target, { signal }) : target)
     let switched: { readonly before: AgreedName | undefined; readonly after: AgreedName } | undefined
     try {
       const { label } = await this.#check(given, call)
@@ -728,18 +730,13 @@ function sequenceTooLow(label: string, last: number): ClusterError {
 
 /** @returns the path with its key in base 36, or its domain in lower case @throws ClusterError `invalid` */
 function sourceOf(path: IpfsPath): IpfsPath {
-  const [namespace, name = '', ...segments] = path.split('/').filter(segment => segment !== '')
-  if (
-    namespace !== 'ipns' ||
-    path.length > 500 ||
-    /\p{Cc}/u.test(path) ||
-    !path.isWellFormed() ||
-    segments.some(one => /^\.\.?$/.test(one))
-  )
+  const parsed = tryPath(path)
+  if (parsed?.namespace !== 'ipns' || path.length > 500 || /\p{Cc}/u.test(path) || !path.isWellFormed())
     throw invalid('a tracked name follows /ipns/KEY or /ipns/DOMAIN')
+  const { root: name } = parsed
   // A DNSLink may have underscores, unlike the host of a site.
   const root = tryIpnsName(name) ?? (/^[\w-]+(\.[\w-]+)+$/.test(name) ? name.toLowerCase() : parseDomain(name))
-  return ['', namespace, root, ...segments].join('/') as IpfsPath
+  return pathText({ ...parsed, root, hasTrailingSlash: false })
 }
 
 /** The changed settings, as the end of an event. */

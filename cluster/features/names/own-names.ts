@@ -1,7 +1,7 @@
 /** The cluster's names as the gateway sees them: without keys, and without what the public must not learn. */
 import type { NameValue, OwnName } from '../../../src/api/gateway-hosts.ts'
 import { tryParse } from '../../../src/errors.ts'
-import { tryCid } from '../../../src/text/codec.ts'
+import { parsePath } from '../../../src/text/ipfs-path.ts'
 import { ownRecord, recordTtlMs } from '../ipns/ipns-record.ts'
 import { tryIpnsName } from '../ipns/keys.ts'
 import type { AgreedName, NameView } from './name-table.ts'
@@ -48,7 +48,6 @@ function viewOf(name: AgreedName): OwnName | undefined {
 }
 
 function recordValueOf(record: Uint8Array): NameValue | undefined {
-  const [, , cid = '', ...path] = tryParse(() => ownRecord(record).value.split('/')) ?? []
-  const root = tryCid(cid)
-  return root && { root, path }
+  const value = tryParse(() => parsePath(ownRecord(record).value))
+  return value?.namespace === 'ipfs' ? { root: value.root, path: value.segments } : undefined
 }

@@ -5,6 +5,7 @@
 import type { Caller } from '../../../src/api/cluster-api.ts'
 import { allows } from '../../../src/api/rights.ts'
 import { isAtLeast, recommendedKubo } from '../../../src/kubo/versions.ts'
+import { tryPath } from '../../../src/text/ipfs-path.ts'
 import { parseKuboFlag } from '../commands/call.ts'
 import { isClusterOption } from '../commands/cluster-options.ts'
 import { commandIn } from '../commands/read-call.ts'
@@ -86,11 +87,11 @@ export function tokenRefusal(
   return harm && `${refused} ${harm}`
 }
 
-/** `files/stat` reads content by its CID only for a path below `/ipfs/`, and Kubo resolves `..` before it checks that. */
+/** `files/stat` looks in MFS for every argument that is no IPFS path. Before Kubo 0.43 that includes those below `/ipld/` and `/ipns/`. */
 export function readsMfs(name: string, target: string): boolean {
   if (name !== 'files/stat') return false
   const [path = '', ...others] = readQuery(splitTarget(target).query).get('arg') ?? []
-  return others.length > 0 || !/^\/ipfs\/\w/.test(path) || path.split('/').includes('..')
+  return others.length > 0 || tryPath(path, { bare: 'none' })?.namespace !== 'ipfs'
 }
 
 /** The part of a customer's request that could harm the other customers, with the reason. */

@@ -2,10 +2,11 @@
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { followOptionsOf, type ReturnLevel } from '../../../src/api/copy-levels.ts'
 import type { LeaseApi } from '../../../src/api/leases.ts'
-import { type ClusterError, ignoreNotPinned, isFault, messageOf, tryParse } from '../../../src/errors.ts'
+import { type ClusterError, ignoreNotPinned, isFault, messageOf } from '../../../src/errors.ts'
 import type { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
-import { isPath, parseTarget, tryCid } from '../../../src/text/codec.ts'
+import { tryCid } from '../../../src/text/codec.ts'
+import { soleCidOf } from '../../../src/text/ipfs-path.ts'
 import type { Author, Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { Call } from './call.ts'
@@ -107,8 +108,8 @@ export async function resolveArgument(
   const bare = tryCid(given)
   if (bare !== undefined) return bare
   const argument = names.pathOf(given) ?? given
-  const target = tryParse(() => parseTarget(argument))
-  if (target !== undefined && !isPath(target)) return target
+  const root = soleCidOf(argument)
+  if (root !== undefined) return root
   const offline: Record<string, string> = call.isOffline ? { offline: 'true' } : {}
   const query = { arg: argument, ...offline }
   const failOver = (error: unknown) =>

@@ -3,7 +3,8 @@ import { base58btc } from 'multiformats/bases/base58'
 import { z } from 'zod'
 import { currentVersion, type Name, pathOfVersion } from '../../../src/api/names.ts'
 import { tryParse } from '../../../src/errors.ts'
-import { cidFromBytes, formatDuration, parseGoDuration, parseTarget, tryPeerId } from '../../../src/text/codec.ts'
+import { cidFromBytes, formatDuration, parseGoDuration, tryPeerId } from '../../../src/text/codec.ts'
+import { parseTarget } from '../../../src/text/ipfs-path.ts'
 import { readQuery } from '../http/target.ts'
 import { kuboError } from '../http/upstream.ts'
 import type { Call } from './call.ts'
@@ -21,7 +22,7 @@ export async function namePublish(context: CommandContext): Promise<void> {
   const options = recordOptionsOf(call)
   const [argument = ''] = args
   if (args.length > 1) throw kuboError(`expected 1 argument(s), got ${args.length}`)
-  const target = parseTarget(context.names.pathOf(argument) ?? asPath(argument))
+  const target = parseTarget(context.names.pathOf(argument) ?? argument)
   const key = call.text('key') ?? 'self'
   const known = key === 'self' ? null : await api.name(key, { signal })
   if (known?.id == null) throw kuboError('no key by the given name was found: "flotilla name set" or "flotilla name import" makes a name')
@@ -88,12 +89,6 @@ export async function changeKuboKeys(context: CommandContext): Promise<void> {
   const query = [['arg', args] as const, ...options].flatMap(([name, values]) => values.map((value): [string, string] => [name, value]))
   await answer.write(await kubo.text(call.name, query, signal))
   answer.end()
-}
-
-/** Kubo also takes `ipfs://…` and `ipns:…`, and a path without `/ipfs/`. */
-function asPath(argument: string): string {
-  const path = argument.replace(/^(ipfs|ipns):(?:\/\/)?([^?#]*).*$/, '/$1/$2')
-  return path.startsWith('/') ? path : `/ipfs/${path}`
 }
 
 /** @throws ClusterError with Kubo's messages */

@@ -2,6 +2,7 @@
 import type { ContentApi } from '../../../src/api/gateway.ts'
 import { asPublished } from '../../../src/api/gateway-hosts.ts'
 import { tryParse } from '../../../src/errors.ts'
+import { resolvedPath, tryPath } from '../../../src/text/ipfs-path.ts'
 import { type RequestHead, withTarget } from '../http/head.ts'
 import { readPair, splitTarget } from '../http/target.ts'
 
@@ -33,11 +34,11 @@ export class OwnNameMatcher {
    * @param options.mayBeBare `/ipns/` may be missing
    */
   pathOf(argument: string, { mayBeBare = false } = {}): string | undefined {
-    const [, start, name = '', rest = ''] = /^(\/ipns\/|ipns:(?:\/\/)?)?([^/]+)(\/.*)?$/s.exec(argument) ?? []
-    if (name === '' || (start === undefined && !mayBeBare)) return undefined
+    const path = mayBeBare || /ipns/i.test(argument) ? tryPath(argument, { bare: mayBeBare ? 'ipns' : 'ipfs' }) : undefined
+    if (path?.namespace !== 'ipns') return undefined
     // A peer that is not ready leaves the name to Kubo.
-    const current = tryParse(() => asPublished(this.#directory.ownName(name)))?.current
-    return current && ['/ipfs', current.root, ...current.path].join('/') + rest
+    const current = tryParse(() => asPublished(this.#directory.ownName(path.root)))?.current
+    return current && resolvedPath(path, current)
   }
 
   /** The request with {@link pathOf} in place of the arguments in its query. All other bytes stay. */
@@ -48,6 +49,7 @@ export class OwnNameMatcher {
       const own = read?.name === 'arg' ? this.pathOf(read.value) : undefined
       return own === undefined ? pair : `arg=${encodeURIComponent(own)}`
     })
-    return query === '' ? head : withTarget(head, `${path}?${pairs.join('&')}`)
+    const changed = pairs.join('&')
+    return changed === query ? head : withTarget(head, `${path}?${changed}`)
   }
 }

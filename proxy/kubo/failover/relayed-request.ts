@@ -4,8 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
-import { rootCidOf } from '../../../src/api/read-permits.ts'
-import { tryCid } from '../../../src/text/codec.ts'
+import { rootCidOf } from '../../../src/text/ipfs-path.ts'
 import type { Cid } from '../../../src/types.ts'
 import { readable, readsMfs, unlistedOption } from '../access/token-rights.ts'
 import { readCall } from '../commands/read-call.ts'
@@ -52,7 +51,7 @@ export function relayableCall({ method, target, hasUnknownExpectation }: Request
 function readOf(path: string, target: string): RelayableCall | undefined {
   const parts = path.split('/').slice(3)
   // The last part of the path may be the first argument.
-  const inPath = tryCid(parts.at(-1) ?? '')
+  const inPath = rootCidOf(parts.at(-1) ?? '')
   const command = (inPath === undefined ? parts : parts.slice(0, -1)).join('/')
   if (!reads.includes(command) || readsMfs(command, target)) return undefined
   return { command, isUpload: false, cid: inPath ?? rootCidOf(readQuery(splitTarget(target).query).get('arg')?.[0] ?? '') }

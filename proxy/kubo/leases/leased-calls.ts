@@ -2,6 +2,7 @@
 import type { Lease, LeaseApi } from '../../../src/api/leases.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { AbortScope } from '../../../src/runtime/lifetime.ts'
+import { pathText, tryPath } from '../../../src/text/ipfs-path.ts'
 import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import { type Decision, type FinalDecision, finalDecision } from '../http/connection.ts'
@@ -60,7 +61,7 @@ async function store(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): P
 
 async function showMfs(leases: LeaseApi, call: LeasedCall, signal: AbortSignal): Promise<FinalDecision> {
   const decision = await finalDecision(call.decide(), signal)
-  const isOutsideMfs = contentReadOf(call.head, call.path)?.paths[0]?.startsWith('/ipfs/') ?? false
+  const isOutsideMfs = tryPath(contentReadOf(call.head, call.path)?.paths[0] ?? '') !== undefined
   if (decision.kind === 'serve' || isOutsideMfs) return decision
   const { permit: own } = decision
   const named = new NamedCids(cid => leases.onShownInMfs(cid))
@@ -76,8 +77,9 @@ async function showMfs(leases: LeaseApi, call: LeasedCall, signal: AbortSignal):
 /** `files/cp` fetches only the root of its source. That is enough with one Kubo, which has all that its client has uploaded. */
 async function fetchLinkedUpload(leases: LeaseApi, { head, path, isAuthorized }: LeasedCall, signal: AbortSignal): Promise<void> {
   const read = contentReadOf(head, path)
-  const [source = ''] = read?.command === 'files/cp' && !read.isOffline ? read.paths : []
-  if (!source.startsWith('/ipfs/') || !(await leases.isUploaded(source)) || !(await isAuthorized('files/cp'))) return
+  const parsed = read?.command === 'files/cp' && !read.isOffline ? tryPath(read.paths[0] ?? '') : undefined
+  const source = parsed && pathText(parsed)
+  if (source === undefined || !(await leases.isUploaded(source)) || !(await isAuthorized('files/cp'))) return
   await leases.fetchWhole(source, { signal })
 }
 

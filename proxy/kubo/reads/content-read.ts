@@ -1,5 +1,5 @@
 /** Finds the calls that can make Kubo fetch blocks only to read them, and says which of them a holder may answer. */
-import { tryCid } from '../../../src/text/codec.ts'
+import { soleCidOf, tryPath } from '../../../src/text/ipfs-path.ts'
 import { parseKuboFlag, timeoutMsOf } from '../commands/call.ts'
 import { hasBody, type RequestHead } from '../http/head.ts'
 import { readQuery, splitTarget } from '../http/target.ts'
@@ -15,7 +15,7 @@ export type Continuation = 'offset' | 'bytes' | 'entries' | 'none'
 
 export interface ContentRead {
   readonly command: string
-  /** Empty if some are in the body. */
+  /** Empty if some are in the body. A path in MFS is escaped, so that it cannot be read as an IPFS path. */
   readonly paths: readonly string[]
   /** The answer depends only on the content, so it is the same from any Kubo. */
   readonly isForAnyKubo: boolean
@@ -58,11 +58,12 @@ export function contentReadOf(head: RequestHead, path: string): ContentRead | un
   const [command, ...inPath] = commands.has(name) ? [name] : [name.slice(0, Math.max(0, slash)), name.slice(slash + 1)]
   if (!path.startsWith('/api/v0/') || !commands.has(command) || name === 'refs/local') return undefined
   const query = readQuery(splitTarget(head.target).query)
-  const paths = hasBody(head) ? [] : [...inPath, ...(query.get('arg') ?? [])]
+  const args = hasBody(head) ? [] : [...inPath, ...(query.get('arg') ?? [])]
+  const paths = args.map((arg, at) => (isInMfs(command, arg, at) ? `mfs:${encodeURIComponent(arg)}` : arg))
   const canBeOffline = !ofMfs.includes(command)
   const isOffline = hasFlag(query, [...offlineOptions, 'local-only'])
   const fetchesOnlyFolders = (isOffline && canBeOffline) || command.endsWith('resolve')
-  if (fetchesOnlyFolders && paths.length > 0 && paths.every(isRoot)) return undefined
+  if (fetchesOnlyFolders && paths.length > 0 && paths.every(path => soleCidOf(path) !== undefined)) return undefined
   const isForAnyKubo = relayedReads.includes(command) && !isOffline
   const timeoutMs = timeoutMsOf(head)
   return { command, paths, isForAnyKubo, canBeOffline, isOffline, continuation: continuationOf(command, query), timeoutMs }
@@ -96,6 +97,8 @@ function hasFlag(query: Query, names: readonly string[]): boolean {
   return names.some(name => query.get(name)?.some(value => parseKuboFlag(value) !== false))
 }
 
-function isRoot(path: string): boolean {
-  return tryCid(path.replace(/^\/ip(fs|ld)\//, '')) !== undefined
+/** Of the commands for MFS, only `files/cp` and `files/stat` take an IPFS path, as their first argument. */
+function isInMfs(command: string, arg: string, at: number): boolean {
+  const takesIpfsPath = at === 0 && (command === 'files/cp' || command === 'files/stat')
+  return ofMfs.includes(command) && !(takesIpfsPath && tryPath(arg, { bare: 'none' }) !== undefined)
 }

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { resolveReported } from '../../../src/client/takedown-steps.ts'
 import { refused } from '../../../src/errors.ts'
-import { parseCid, parseTarget } from '../../../src/text/codec.ts'
+import { parseCid } from '../../../src/text/codec.ts'
+import { parseTarget } from '../../../src/text/ipfs-path.ts'
 import { testCid } from '../../support/cids.ts'
 
 test('the clean URL of a site leads to the page that it shows', async () => {
