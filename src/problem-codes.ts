@@ -22,7 +22,7 @@ export const problemTitles = {
   'kubo-unreachable': 'A Kubo does not answer',
   'kubo-lacks-swarm-key': 'A Kubo lacks the swarm.key that another has',
   'kubo-cannot-pin': 'A Kubo fails to store pins',
-  'kubo-blocked': 'A garbage collection keeps a Kubo from pinning',
+  'kubo-blocked': 'A garbage collection or a search of its pins keeps a Kubo from pinning',
   'pins-unreadable': 'A Kubo cannot read some of its pins',
   'denied-content-kept': 'A manual pin or MFS keeps denied content in a Kubo',
   'takedown-pending': 'Denied content is not removed from a Kubo yet',

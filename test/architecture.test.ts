@@ -75,6 +75,7 @@ const withoutAdmission = {
   'cluster/kubo/block-batches.ts #putCbor': 'lists of CIDs and probes are no content',
   'cluster/kubo/block-batches.ts pinList': 'the same',
   'cluster/kubo/pin-lock.ts isCollecting': 'the file is empty',
+  'proxy/kubo/commands/context.ts linesForArguments': 'its body has only arguments',
   'cluster/kubo/blocks.ts import': 'its callers follow',
   'cluster/features/followers/publisher/publisher.ts #build': 'a published list is meant to be public',
   'cluster/features/takedown/local-remainder.ts put': 'it links to blocks that this Kubo has',

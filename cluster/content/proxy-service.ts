@@ -32,7 +32,7 @@ export interface OtherMember {
 }
 
 export interface ProxyServiceParts
-  extends Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'isDiskHung' | 'checkDisk' | 'readBarrier'>,
+  extends Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'isDiskHung' | 'isKuboSearching' | 'checkDisk' | 'readBarrier'>,
     Pick<ContentApi, 'locate'> {
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly rpc: Pick<Rpc, 'isConnected' | 'onConnection'>
@@ -63,6 +63,10 @@ export class ProxyService implements FailoverApi {
 
   isDiskHung(): boolean {
     return this.#parts.isDiskHung()
+  }
+
+  isKuboSearching(): boolean {
+    return this.#parts.isKuboSearching()
   }
 
   checkDisk(): void {

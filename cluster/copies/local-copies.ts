@@ -3,6 +3,7 @@ import { slices } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
+import type { BlockBatches } from '../kubo/block-batches.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
@@ -37,7 +38,7 @@ export interface LocalCopiesParts {
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
   readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'kuboError' | 'onReplaced'> &
     Pick<Tracker, 'operations' | 'isPartial' | 'failures' | 'hasBacklog'>
-  readonly kubo: Pick<Kubo, 'hasPin'>
+  readonly kubo: Pick<Kubo, 'hasPin'> & { readonly batches: Pick<BlockBatches, 'isPinnedList'> }
   readonly records: Pick<Records, 'get' | 'all'>
   readonly sizes: Pick<Sizes, 'of' | 'measured' | 'stated'>
   /** Log index up to which this peer has applied. */
@@ -78,7 +79,7 @@ export function serveLocalCopies(parts: LocalCopiesParts): void {
   })
 
   confirmManual.serve(rpc, async (cid, { signal }) => {
-    if (tracker.kuboError !== '' || (await parts.records.get(cid))?.isOurs) return false
+    if (tracker.kuboError !== '' || parts.kubo.batches.isPinnedList(cid) || (await parts.records.get(cid))?.isOurs) return false
     // A recursive pin covers a direct one, so this finds both.
     return covers(parts.kubo, { cid, mode: 'direct' }, { signal })
   })

@@ -44,6 +44,7 @@ export class BlockBatches {
   readonly #transport: Pick<Transport, 'bytes' | 'chunks' | 'stream'>
   readonly #gate: BlockGate
   readonly #mayCrash: (options: Abortable) => Promise<boolean>
+  readonly #pinnedLists = new Set<Cid>()
 
   /** @param mayCrash whether a panic in `dag/export` would end this Kubo */
   constructor(
@@ -155,18 +156,28 @@ export class BlockBatches {
     { beforePin, signal }: { readonly beforePin: (list: Cid) => Promise<void> } & Abortable
   ): Promise<void> {
     const bytes = encode(cids.map(cborLink))
-    await beforePin(cborCid(bytes))
+    const list = cborCid(bytes)
+    await beforePin(list)
+    this.#pinnedLists.add(list)
     const path = 'block/put?cid-codec=dag-cbor&mhtype=sha2-256&pin=true&offline=true'
     await this.#transport.bytes(path, { file: [bytes], bytesMax: answerBytesMax, signal })
   }
 
   /** Succeeds if the list has no pin. */
   async unpinList(list: Cid, { signal }: Abortable): Promise<void> {
+    // It may be left over from before a restart.
+    this.#pinnedLists.add(list)
     try {
       await this.#transport.bytes(`pin/rm?arg=${list}&offline=true`, { bytesMax: answerBytesMax, signal })
     } catch (error) {
       if (!isFault(error, 'kubo_error') || !/not pinned( or pinned indirectly)?$/.test(error.message)) throw error
     }
+    this.#pinnedLists.delete(list)
+  }
+
+  /** Whether a pin of `cid` in Kubo is that of {@link pinList}. The tracker has no record of it, so it looks like a manual pin. */
+  isPinnedList(cid: Cid): boolean {
+    return this.#pinnedLists.has(cid)
   }
 
   /** About the bytes of these blocks, without their children. @param cids in version 1 @throws ClusterError, also if one is missing */

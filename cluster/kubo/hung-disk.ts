@@ -85,10 +85,9 @@ export class HungDiskDetector {
 
   async #mayBeListing(waitedMs: number, signal: AbortSignal): Promise<boolean> {
     const { kubo } = this.#parts
-    return (
-      isAtLeast(await kubo.version({ maxAgeMs: hungLookupMs, signal }), lookupKubo) !== true ||
-      kubo.pinLock.mayBeListing(waitedMs, { signal })
-    )
+    // This comes first, because it also notes a search, on every version of Kubo.
+    if (await kubo.pinLock.mayBeListing(waitedMs, { signal })) return true
+    return isAtLeast(await kubo.version({ maxAgeMs: hungLookupMs, signal }), lookupKubo) !== true
   }
 }
 

@@ -45,10 +45,20 @@ export class PinLock {
   readonly #heartbeat: () => Promise<unknown>
   /** The probes that wait. They have no time limit, because an aborted call would stay in Kubo's queue. */
   readonly #probes = new Map<string, Promise<Outcome>>()
+  #isLookingUp = false
+  #isHeldBySearch = false
 
   constructor(transport: Calls, heartbeat: () => Promise<unknown>) {
     this.#transport = transport
     this.#heartbeat = heartbeat
+  }
+
+  /**
+   * Whether the running {@link probeLookup} waits behind a `pin ls CID`, as {@link mayBeListing} has last seen. That search keeps the mutex
+   * while it walks all pins, and waits for the network at a missing block. A lookup waits for it only behind a pin or an upload.
+   */
+  get isHeldBySearch(): boolean {
+    return this.#isHeldBySearch
   }
 
   /** Whether Kubo answers, but pins have to wait, for either reason. It updates a pin to itself, which changes nothing. Never rejects. */
@@ -70,7 +80,10 @@ export class PinLock {
 
   /** Returns once a pin can be looked up. A lookup waits for one write of the set of pins, however many are queued. Never rejects. */
   async probeLookup({ signal }: Abortable): Promise<void> {
+    this.#isLookingUp = true
     await this.#transport.call({ path: `pin/ls?arg=${emptyCid}&type=recursive`, signal }).catch(() => {})
+    this.#isLookingUp = false
+    this.#isHeldBySearch = false
   }
 
   /**
@@ -82,7 +95,10 @@ export class PinLock {
     const probe = running?.find(({ Command, Args }) => Command === 'pin/ls' && Args?.[0] === emptyCid)
     if (running === undefined || probe === undefined) return true
     const isPlainList = ({ Command, Args }: LoggedCommand): boolean => Command === 'pin/ls' && !Args?.length
-    return running.some(other => other.ID < probe.ID && (walksAllPins(other) || (isPlainList(other) && waitedMs < plainListMsMax)))
+    const earlier = running.filter(({ ID }) => ID < probe.ID)
+    // The lookup may have ended while the commands were read.
+    this.#isHeldBySearch = this.#isLookingUp && earlier.some(isSearch)
+    return earlier.some(other => walksAllPins(other) || (isPlainList(other) && waitedMs < plainListMsMax))
   }
 
   /** The commands of all clients that can keep the lock for long. None if Kubo does not reveal them. */
@@ -133,4 +149,8 @@ function usesLock({ Command, Args, Options }: LoggedCommand): boolean {
 function walksAllPins({ Command, Options }: LoggedCommand): boolean {
   if (Command === 'pin/ls') return Options?.type !== 'recursive' && Options?.type !== 'direct'
   return ['pin/verify', 'block/rm', 'repo/gc'].includes(Command)
+}
+
+function isSearch(command: LoggedCommand): boolean {
+  return command.Command === 'pin/ls' && (command.Args?.length ?? 0) > 0 && walksAllPins(command)
 }

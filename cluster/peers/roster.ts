@@ -4,6 +4,7 @@ import type { MachineDuty, PeerId } from '../../src/types.ts'
 import type { ClusterMember } from '../consensus/consensus.ts'
 import type { KnownPeer } from '../copies/enough-copies.ts'
 import type { LagDetector } from '../health/problems/lag.ts'
+import type { PinLock } from '../kubo/pin-lock.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import type { Absences } from '../reports/absences.ts'
 import { type MemberState, unavailabilityOf } from '../reports/availability.ts'
@@ -25,6 +26,7 @@ export interface RosterParts {
   readonly storedTags: Pick<StoredField<Readonly<Record<string, string>>>, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'reportSection'>
   readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
+  readonly pinLock: Pick<PinLock, 'isHeldBySearch'>
   readonly gcGuard: () => Pick<GcGuard, 'isCollecting' | 'isBlockingPins'>
   readonly isInOtherSwarm: () => boolean
   /** Peers that this one is removing from the cluster. */
@@ -82,7 +84,7 @@ export class Roster {
   }
 
   get ownSummary(): Summary {
-    const { name, informer } = this.#parts
+    const { name, informer, pinLock } = this.#parts
     const { kuboError, kuboGoneMs, isKuboBlocked, kuboPinError } = this.#parts.tracker
     const { isCollecting, isBlockingPins } = this.#parts.gcGuard()
     return {
@@ -94,7 +96,7 @@ export class Roster {
       kuboError: kuboError || informer.identity.error,
       ...(kuboGoneMs !== null && { kuboGoneMs }),
       ...(this.#parts.isInOtherSwarm() && { isInOtherSwarm: true }),
-      ...((isKuboBlocked || isBlockingPins) && { isKuboBlocked: true }),
+      ...((isKuboBlocked || isBlockingPins || pinLock.isHeldBySearch) && { isKuboBlocked: true }),
       ...(isCollecting && { isCollecting }),
       ...(kuboPinError && { kuboPinError })
     }

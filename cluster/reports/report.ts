@@ -177,6 +177,8 @@ const shape = z.object({
   isKuboDiskHung: z.boolean().optional(),
   /** Its Kubo answers, but has been unable to begin a pin for seconds. */
   isKuboBlocked: z.boolean().optional(),
+  /** The cause of `isKuboBlocked` is no collection: see `PinLock.isHeldBySearch`. */
+  isKuboSearching: z.boolean().optional(),
   /** See `GcGuard.isCollecting`. */
   isCollecting: z.boolean().optional(),
   /** See `Tracker.kuboPinError`. */

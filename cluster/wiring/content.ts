@@ -118,6 +118,7 @@ function buildProxyService(
     reads: settings.proxyKubo === null ? reads : undefined,
     isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
     isDiskHung: () => ipfs.proxyKubo === undefined && ipfs.tracker.isKuboDiskHung,
+    isKuboSearching: () => ipfs.proxyKubo === undefined && ipfs.kubo.pinLock.isHeldBySearch,
     checkDisk: () => ipfs.tracker.checkDisk(clock.monotonicMs()),
     checkKubo: () => ipfs.tracker.checkKubo(),
     readBarrier: options => agreed.consensus.readBarrier(options),

@@ -88,6 +88,7 @@ export function ownReport(
     ...(longFetches && { longFetches }),
     ...(kuboFailure && { kuboFailure: { code: kuboFailure.code, text: kuboFailure.text } }),
     ...(isKuboDiskHung && { isKuboDiskHung }),
+    ...(ipfs.kubo.pinLock.isHeldBySearch && { isKuboSearching: true }),
     ...(held && { held }),
     ...(ipfs.oldVersions.reportSection && { oldVersions: ipfs.oldVersions.reportSection }),
     ...(lost.reportSection && { lost: lost.reportSection }),

@@ -54,6 +54,7 @@ export function buildPeers(
       storedTags,
       informer,
       tracker,
+      pinLock: ipfs.kubo.pinLock,
       gcGuard: () => later.parts.gcGuard,
       isInOtherSwarm: () => swarmGuard.isOutside,
       leavingHere: () => removal.leaving,

@@ -91,7 +91,7 @@ groups:
       - alert: FlotillaKuboBlocked
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="kubo-blocked"}) > 120
         annotations:
-          summary: 'A garbage collection keeps a Kubo from pinning{{ with $labels.peer }} ({{ . }}){{ end }}'
+          summary: 'A garbage collection or a search of its pins keeps a Kubo from pinning{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaPinsUnreadable
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="pins-unreadable"}) > 120

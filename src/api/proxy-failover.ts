@@ -24,6 +24,9 @@ export interface FailoverApi extends ReadAdmission {
   /** Whether that Kubo answers, but finishes no write. */
   isDiskHung(): boolean
 
+  /** Whether a search for an indirect pin, which may never end, keeps that Kubo from pinning. */
+  isKuboSearching(): boolean
+
   /** Has the peer probe the disk of its Kubo, unless it has just done so. */
   checkDisk(): void
 

@@ -26,7 +26,7 @@ export interface UploadApi extends LeaseApi {
   admit(port: 'rest' | 'proxy', options: LeaseOptions): Promise<UploadPermit | undefined>
   /** Why the Kubo behind the IPFS proxy must not even get the uploads that pin nothing, and that would pass to it unread. */
   refusal(): ClusterError | undefined
-  /** Whether the Kubo behind the IPFS proxy collects garbage, or is about to. An upload would wait there. */
+  /** Whether the Kubo behind the IPFS proxy collects garbage, is about to, or has its pins locked by another command. An upload would wait there. */
   isCollecting(): boolean
 }
 

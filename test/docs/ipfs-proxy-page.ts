@@ -16,7 +16,12 @@ export function ipfsProxyPage(): string {
     table(['command', 'what happens'], [...Object.entries(commands).map(([command, { does }]) => [`\`${command}\``, does])]),
     [
       'Options, arguments, errors, formats (`json`, `text`, `xml`) and CID bases are those of Kubo.',
-      'If a call cannot be read, Kubo refuses it.'
+      'If a call cannot be read, Kubo refuses it.',
+      'A path may have any spelling that Kubo accepts, such as `CID/a`, `/ipld/CID`, `ipfs://CID` or `/ipfs/CID/a/../b`.'
+    ].join('\n'),
+    [
+      'To list indirect pins, Kubo reads every block of its pins, so use `pin ls --type=recursive` if the roots are enough.',
+      'It may have to do so for a single CID too, if it has that block. Uploads go on meanwhile.'
     ].join('\n'),
     '## Names and keys',
     [

@@ -77,6 +77,7 @@ describe('the built-in node answers as Kubo does', () => {
       `pin/ls?arg=${root}&type=direct`,
       `pin/ls?arg=/ipfs/${root}/a&type=indirect`,
       `pin/ls?arg=${file}`,
+      `refs?arg=${root}&arg=${missing}&arg=IPFS:${root}/a/../b&recursive=true&unique=true&edges=true&offline=true`,
       `pin/add?arg=${file}&recursive=false&name=direct`,
       `pin/ls?arg=${file}&type=direct&names=true`,
       'pin/ls?type=direct&stream=true&names=true',

@@ -188,7 +188,16 @@ export class CopiesPeer {
     const records = { get: recordOf, all: () => streamOf([]) }
     const sizesOf = async (pins: readonly unknown[]) => pins.map(() => this.size)
     const sizes = { of: sizesOf, measured: sizesOf, stated: sizesOf }
-    serveLocalCopies({ kubo: { hasPin: async () => false }, rpc, pinset, tracker, records, sizes, applied: () => this.applied, clock })
+    serveLocalCopies({
+      kubo: { hasPin: async () => false, batches: { isPinnedList: () => false } },
+      rpc,
+      pinset,
+      tracker,
+      records,
+      sizes,
+      applied: () => this.applied,
+      clock
+    })
     this.rpc = rpc
     this.view = new CopiesView({ rpc, clock })
     const requireState = () => {

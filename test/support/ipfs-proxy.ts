@@ -92,6 +92,7 @@ export function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
     isKuboSuspected: () => false,
     checkKubo() {},
     isDiskHung: () => false,
+    isKuboSearching: () => false,
     checkDisk() {},
     membersForRead: async () => ids,
     hasCopies: async () => false,

@@ -290,6 +290,7 @@ export class PlacementWorld implements Disposable {
           return tracker
         },
         lag: { isStalled: () => false },
+        pinLock: { isHeldBySearch: false },
         gcGuard: () => ({ isCollecting: this.collecting.has(id), isBlockingPins: false }),
         isInOtherSwarm: () => false,
         leavingHere: () => [],
@@ -345,7 +346,7 @@ export class PlacementWorld implements Disposable {
       rpc,
       pinset,
       tracker,
-      kubo: { hasPin: async () => false },
+      kubo: { hasPin: async () => false, batches: { isPinnedList: () => false } },
       records: holdings,
       sizes,
       applied: () => pinset.index,

@@ -59,7 +59,7 @@ export class NodeBlocks {
   }
 }
 
-function linksIn({ cid, bytes }: Block): readonly CID[] {
+export function linksIn({ cid, bytes }: Block): readonly CID[] {
   if (cid.code === rawCode) return []
   if (cid.code !== dagPbCode) throw unsupported('content that is no file or folder')
   return decode(bytes).Links.map(({ Hash }) => Hash)

@@ -1,11 +1,15 @@
 /** The commands of Kubo that flotilla needs of its IPFS node, and `cat`. For all others the node says that they need Kubo. */
 import { statfs } from 'node:fs/promises'
+import { text } from 'node:stream/consumers'
 import { code as dagPbCode, decode } from '@ipld/dag-pb'
 import { CID } from 'multiformats/cid'
 import { emptyFolderCid } from '../../../src/blocks/cids.ts'
+import { messageOf } from '../../../src/errors.ts'
 import { kuboVersion } from '../kubo/cache.ts'
 import { addCommand } from './add-command.ts'
+import { linksIn } from './blocks.ts'
 import { entryOf, fileContentOf, resolve } from './files.ts'
+import { formPartsOf } from './multipart.ts'
 import type { NodeParts } from './node-parts.ts'
 import { pinCommands } from './pin-commands.ts'
 import type { Call, Command, Commands } from './rpc.ts'
@@ -140,7 +144,10 @@ export function commandsOf(parts: NodeParts): Commands {
     'block/rm': { options: { force: 'flag' }, run: call => removeBlocks(parts, call) },
     'dag/get': { options: { offline: 'flag' }, run: call => showNode(parts, call) },
     'dag/stat': { options: { offline: 'flag', progress: 'flag' }, run: call => statGraph(parts, call) },
-    refs: { options: { recursive: 'flag', unique: 'flag', offline: 'flag', 'cid-base': 'text' }, run: call => listBlocks(parts, call) }
+    refs: {
+      options: { recursive: 'flag', unique: 'flag', edges: 'flag', offline: 'flag', 'cid-base': 'text' },
+      run: call => listBlocks(parts, call)
+    }
   }
 }
 
@@ -187,11 +194,42 @@ async function* showNode({ blocks }: NodeParts, call: Call): AsyncGenerator {
   yield { Data: Data && { '/': { bytes } }, Links: Links.map(({ Hash, Name, Tsize }) => ({ Hash: { '/': String(Hash) }, Name, Tsize })) }
 }
 
-/** Only as the block index asks for it. The order is not that of Kubo. */
+/** Only as the block index and `pin ls` at the IPFS proxy ask for it. The order is not that of Kubo. */
 async function* listBlocks({ blocks }: NodeParts, call: Call): AsyncGenerator {
   if (!call.flag('recursive', false) || !call.flag('unique', false)) throw unsupported('"ipfs refs" without --recursive and --unique')
+  if (call.flag('edges', false)) return yield* listEdges(blocks, call)
   const root = await resolve(blocks, call.arg, call.reading)
   for await (const { cid } of blocks.walk(root, call.reading)) if (!cid.equals(root)) yield { Ref: String(cid), Err: '' }
+}
+
+/** Depth first, as Kubo. An error ends only the walk of its own root. */
+async function* listEdges(blocks: NodeParts['blocks'], call: Call): AsyncGenerator {
+  const seen = new Set<string>()
+  async function* below(parent: CID): AsyncGenerator {
+    for (const child of linksIn({ cid: parent, bytes: await blocks.read(parent, call.reading) })) {
+      if (seen.has(String(child))) continue
+      seen.add(String(child))
+      yield { Ref: `${parent} -> ${child}`, Err: '' }
+      yield* below(child)
+    }
+  }
+  for (const path of await allArguments(call)) {
+    const root = await resolve(blocks, path, call.reading)
+    try {
+      yield* below(root)
+    } catch (error) {
+      call.signal.throwIfAborted()
+      yield { Ref: '', Err: messageOf(error) }
+    }
+  }
+}
+
+/** Those of the query, and the lines of the form. */
+async function allArguments({ args, request }: Call): Promise<readonly string[]> {
+  let lines = ''
+  if (request.headers['content-type']?.startsWith('multipart/'))
+    for await (const { body } of formPartsOf(request)) lines += await text(body)
+  return [...args, ...lines.split('\n').filter(line => line !== '')]
 }
 
 /** Reads every block of a graph. */

@@ -77,6 +77,16 @@ function remedyFor(code: CopyErrorCode): string {
 
 export const blockedKubo: PeerCheck = ({ id, name }, report) => {
   if (!isReported(reasons.kuboBlocked, report)) return []
+  if (report.isKuboSearching)
+    return detected(
+      'kubo-blocked',
+      ofPeer(id, 'act'),
+      `${name}: a "pin ls" that was sent directly to its Kubo has locked the pins there, so it makes no new copies`,
+      'Its uploads go to other members meanwhile',
+      `End the program that sent it, or restart that Kubo: ${ipfsCommand(report, 'diag cmds')} there shows the call`,
+      `Such a call never ends if a pin lacks a block, and ${ipfsCommand(report, 'pin verify')} then names that pin`,
+      'Send "pin ls" to the IPFS proxy instead'
+    )
   return detected(
     'kubo-blocked',
     ofPeer(id, 'mending'),

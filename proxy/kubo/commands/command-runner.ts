@@ -73,6 +73,9 @@ interface CommandRunnerSettings {
   readonly hasOwnSecrets: boolean
 }
 
+/** How often a running upload asks whether its Kubo is blocked. */
+const blockedCheckMs = 1_000
+
 export class CommandRunner {
   readonly gate: Gate
   readonly #parts: CommandRunnerParts
@@ -187,14 +190,14 @@ export class CommandRunner {
     return this.#settings.hasOwnSecrets ? undefined : headerOf(headers, 'authorization')
   }
 
-  /** Sends an upload to Kubo, or to another member if Kubo collects garbage, is down, or is lost before the answer has begun. */
+  /** Sends an upload to Kubo, or to another member if Kubo collects garbage, is blocked, is down, or is lost before the answer has begun. */
   async #upload(
     original: Exchange,
     command: UploadCommand,
     context: CallContext,
     client: UploadClient & { readonly isKuboUp: boolean }
   ): Promise<void> {
-    const { upstream, uploads } = this.#parts
+    const { upstream, uploads, clock } = this.#parts
     const { ports, caller, failover } = client
     const relayed = { gate: this.gate, ports, hasToken: caller !== undefined }
     using exchange = new ReplayableExchange(original)
@@ -206,6 +209,10 @@ export class CommandRunner {
     if (outage === undefined) {
       using attempt = new AbortScope([context.signal])
       using _subscription = upstream.onOutage(error => attempt.abort(error))
+      using _watch = clock.every(blockedCheckMs, () => {
+        const reason = asksForPins(command, context.call) ? failover?.reasonToMove(exchange) : undefined
+        if (reason) attempt.abort(reason)
+      })
       const handOver = (error: ClusterError): boolean => {
         if (exchange.rewind()) outage = error
         return outage !== undefined

@@ -1,9 +1,11 @@
 /** What the function of a command gets, and the steps that several commands share. */
+import { Readable } from 'node:stream'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { followOptionsOf, type ReturnLevel } from '../../../src/api/copy-levels.ts'
 import type { LeaseApi } from '../../../src/api/leases.ts'
 import { type ClusterError, ignoreNotPinned, isFault, messageOf } from '../../../src/errors.ts'
-import type { Tasks } from '../../../src/runtime/lifetime.ts'
+import { batches } from '../../../src/runtime/batches.ts'
+import { AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { tryCid } from '../../../src/text/codec.ts'
 import { soleCidOf } from '../../../src/text/ipfs-path.ts'
@@ -50,6 +52,9 @@ export interface CommandContext extends CallContext {
 type Query = Readonly<Record<string, string>> | URLSearchParams | [string, string][]
 
 export const nameBytesMax = 255
+/** No CID begins with a dash, so no line of arguments can be taken for it. */
+const boundary = 'arguments'
+const argumentsPerChunk = 500
 /** The long polls for a pin that Kubo should remove. After the last one the call answers, and Kubo removes the pin later. */
 const removalPolls = { ms: 250, max: 20 } as const
 
@@ -79,6 +84,29 @@ export class KuboForClient {
   lines(command: string, query: Readonly<Record<string, string>>, signal: AbortSignal): AsyncGenerator<unknown, void, undefined> {
     return this.#upstream.lines(command, { query: new URLSearchParams(query), headers: this.#headers, signal })
   }
+
+  /** As {@link lines}, with any number of further arguments. They are sent as the lines of a form, as `ipfs` sends its standard input. */
+  async *linesForArguments(
+    command: string,
+    query: Readonly<Record<string, string>>,
+    args: AsyncIterable<Cid>,
+    signal: AbortSignal
+  ): AsyncGenerator<unknown, void, undefined> {
+    using call = new AbortScope([signal])
+    using _subscription = this.#upstream.onOutage(outage => call.abort(outage))
+    using held = new DisposableStack()
+    const body = held.adopt(Readable.from(argumentForm(args)), form => void form.destroy())
+    body.on('error', error => call.abort(error))
+    const type = `multipart/form-data; boundary=${boundary}`
+    const options = { query: new URLSearchParams(query), type, headers: this.#headers, signal: call.signal }
+    yield* held.use(await this.#upstream.upload(command, body, options)).values
+  }
+}
+
+async function* argumentForm(args: AsyncIterable<Cid>): AsyncGenerator<string, void, undefined> {
+  yield `--${boundary}\r\nContent-Disposition: form-data; name="file"\r\nContent-Type: application/octet-stream\r\n\r\n`
+  for await (const some of batches(args, argumentsPerChunk)) yield `${some.join('\n')}\n`
+  yield `\r\n--${boundary}--\r\n`
 }
 
 /**
@@ -98,6 +126,8 @@ export class KuboForPrefixToken extends KuboForClient {
   }
 
   override async *lines(): AsyncGenerator<unknown, void, undefined> {}
+
+  override async *linesForArguments(): AsyncGenerator<unknown, void, undefined> {}
 }
 
 /** The CID that an argument names. Kubo resolves paths, and its error is the one that the client gets. */
@@ -133,13 +163,18 @@ export function pinOf({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, c
   return api.allocation(cid, { signal }).catch(ignoreNotPinned)
 }
 
+/** Whether this peer's Kubo has a pin that the peer has not made, and that the cluster lacks. */
+export async function isManualPin({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<boolean> {
+  const { manualPinPeers = [] } = await api.status(cid, { local: true, manual: true, signal })
+  return manualPinPeers.length > 0
+}
+
 /**
  * What to append to Kubo's error about a missing pin, if this Kubo alone has that pin; otherwise empty. It ends as the error of `pin/ls`
  * does, because a client may match either end of that message.
  */
-export async function manualPinRemedy({ api, signal }: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<string> {
-  const { manualPinPeers = [] } = await api.status(cid, { local: true, manual: true, signal })
-  if (manualPinPeers.length === 0) return ''
+export async function manualPinRemedy(context: Pick<CommandContext, 'api' | 'signal'>, cid: Cid): Promise<string> {
+  if (!(await isManualPin(context, cid))) return ''
   return `: run "ipfs pin add ${cid}" through this proxy first, because it is a manual pin of this Kubo, and in the cluster it is not pinned`
 }
 

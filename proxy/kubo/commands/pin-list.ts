@@ -1,14 +1,13 @@
-/** `pin/ls`. Recursive and direct pins are those of the cluster. Indirect pins are those of the Kubo behind the proxy. */
+/** `pin/ls`. Recursive and direct pins are those of the cluster. Indirect pins are in the Kubo behind the proxy. */
 
 import { PinCursor, type PinPage } from '../../../src/api/pin-page.ts'
-import { isFault, messageOf } from '../../../src/errors.ts'
 import { requestsOf } from '../../../src/pin-requests.ts'
-import { tryCid } from '../../../src/text/codec.ts'
-import type { Cid, PinMode } from '../../../src/types.ts'
+import type { Cid, Pin, PinMode } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson } from './command-answer.ts'
 import { type CommandContext, manualPinRemedy, nameOptionOf, pinOf, resolveArgument } from './context.ts'
+import { findKeepers, indirectPins } from './indirect-pins.ts'
 import { type LineOptions, type ListedPin, lineOf, PinLines } from './pin-lines.ts'
 
 const types = ['direct', 'indirect', 'recursive', 'all']
@@ -126,39 +125,25 @@ async function* others(context: CommandContext, { type, namePart }: ListOptions)
 }
 
 async function* indirect(context: CommandContext): AsyncGenerator<ListedPin, void, undefined> {
-  const lines = context.kubo.lines('pin/ls', { type: 'indirect', stream: 'true' }, context.signal)
-  for await (const line of lines) {
-    const cid = tryCid((line as { Cid?: string } | undefined)?.Cid ?? '')
-    if (cid !== undefined && (await pinOf(context, cid)) === undefined) yield { cid, type: 'indirect', name: '' }
-  }
+  for await (const { cid } of indirectPins(context))
+    if ((await pinOf(context, cid)) === undefined) yield { cid, type: 'indirect', name: '' }
 }
 
-/** The arguments, in their order. */
+/** The arguments, in their order. One walk serves all of them. */
 async function* ofArguments(context: CommandContext, type: string): AsyncGenerator<ListedPin, void, undefined> {
+  const asked: { readonly argument: string; readonly cid: Cid; readonly pin: Pin | undefined }[] = []
   for (const argument of context.args) {
     const cid = await resolveArgument(context, argument)
-    const pin = await pinOf(context, cid)
-    if (pin !== undefined && (type === 'all' || type === (pin.mode satisfies PinMode))) yield { cid, type: pin.mode, name: pin.name }
-    else {
-      const through = type === 'all' || type === 'indirect' ? await indirectType(context, cid) : undefined
-      if (through === undefined) throw kuboError(`path '${argument}' is not pinned${pin ? '' : await manualPinRemedy(context, cid)}`)
-      yield { cid, type: through, name: '' }
-    }
+    asked.push({ argument, cid, pin: await pinOf(context, cid) })
   }
-}
-
-/** Kubo's type of an indirect pin, `indirect through <root>`; `undefined` if no pin holds the CID. */
-async function indirectType({ kubo, call, signal }: CommandContext, cid: Cid): Promise<string | undefined> {
-  try {
-    const { cidBase } = call
-    const base: Record<string, string> =
-      cidBase === null ? {} : { 'cid-base': cidBase.name, 'upgrade-cidv0-in-output': String(cidBase.upgrades) }
-    const answer = (await kubo.json('pin/ls', { arg: cid, type: 'indirect', ...base }, signal)) as {
-      Keys?: Record<string, { Type: string }>
-    }
-    return Object.values(answer.Keys ?? {})[0]?.Type
-  } catch (error) {
-    if (isFault(error, 'kubo_error') && messageOf(error).endsWith('is not pinned')) return undefined
-    throw error
+  // As in Kubo, a recursive pin never counts as an indirect one.
+  const mayBeIndirect = (pin: Pin | undefined): boolean =>
+    type === 'all' ? pin === undefined : type === 'indirect' && pin?.mode !== 'recursive'
+  const keepers = await findKeepers(context, new Set(asked.filter(({ pin }) => mayBeIndirect(pin)).map(({ cid }) => cid)))
+  for (const { argument, cid, pin } of asked) {
+    const keeper = keepers.get(cid)
+    if (pin !== undefined && (type === 'all' || type === pin.mode)) yield { cid, type: pin.mode, name: pin.name }
+    else if (keeper !== undefined) yield { cid, type: `indirect through ${cidText(keeper, context.call.cidBase)}`, name: '' }
+    else throw kuboError(`path '${argument}' is not pinned${pin ? '' : await manualPinRemedy(context, cid)}`)
   }
 }

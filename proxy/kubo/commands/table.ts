@@ -11,6 +11,7 @@ import type { OwnNameMatcher } from './own-names.ts'
 import { pinAdd, pinUpdate } from './pin-add.ts'
 import { pinList } from './pin-list.ts'
 import { pinRemove } from './pin-remove.ts'
+import { pinVerify } from './pin-verify.ts'
 import { collectGarbage, repositorySize } from './repository.ts'
 import { add, blockPut, dagImport, dagPut, type Upload } from './uploads.ts'
 
@@ -99,11 +100,21 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/ls': {
     right: 'read',
     isAllowedWithPrefix: true,
-    does: 'Lists the recursive and direct pins of the cluster, with names. Indirect pins are those of the Kubo behind the proxy.',
+    does: 'Lists the recursive and direct pins of the cluster, with names. Indirect pins are the blocks that the Kubo behind the proxy has below a pin of the cluster or a manual pin, and can reach without passing a bad block. A removed pin does not count while it is held, nor does an old version.',
     options: { type: ['text', 't'], quiet: ['flag', 'q'], stream: ['flag', 's'], name: ['text', 'n'], names: ['flag'] },
     arguments: 'optional paths',
     isStream: call => call.flag('stream', false),
     run: pinList
+  },
+  'pin/verify': {
+    right: 'administer',
+    isAllowedWithPrefix: false,
+    does: 'Checks only the Kubo behind the proxy, and reports its copies of pins of the cluster and its manual pins.',
+    options: { verbose: ['flag'], quiet: ['flag', 'q'] },
+    // Kubo ignores arguments, also one in the path.
+    arguments: 'optional paths',
+    isStream: () => true,
+    run: pinVerify
   },
   'pin/update': {
     right: 'pin',
@@ -235,7 +246,6 @@ export const nameCommands: Readonly<Record<string, NameCommand>> = {
 
 /** Commands that touch pins or storage and always pass to Kubo, with what a user should know of them. */
 export const passed: Readonly<Record<string, string>> = {
-  'pin/verify': 'Checks only the Kubo behind the proxy.',
   'pin/remote': 'Connects Kubo to a pinning service, such as [that of the cluster](pinning-service.md).',
   'block/rm': 'Kubo refuses to remove pinned blocks.',
   files: 'MFS belongs to the Kubo behind the proxy and is not replicated: see below.',

@@ -86,11 +86,11 @@ export class MemberRelay implements Disposable {
   }
 
   /**
-   * As {@link serve}, for an upload that this peer's Kubo can take too, but only after its garbage collection.
+   * As {@link serve}, for an upload that this peer's Kubo can take too, but only after its garbage collection or its search.
    * @returns `false` if no member takes it. Nothing is written then, and the body can be read again
    */
   async offer(exchange: ReplayableExchange, client: FailoverClient): Promise<boolean> {
-    const message = 'the Kubo of this peer collects garbage, and the member that got the upload instead has failed: try again'
+    const message = 'the Kubo of this peer collects garbage or is blocked, and the member that got the upload instead has failed: try again'
     const failure = new ClusterError({ code: 'kubo_unreachable' }, message)
     try {
       await this.#relay(exchange, { ...client, canWait: true }, failure)
@@ -99,6 +99,19 @@ export class MemberRelay implements Disposable {
       fail(exchange.response, failure)
     }
     return true
+  }
+
+  /**
+   * For an upload that this peer's Kubo has already: why it should go to another member now. `undefined` if it should stay, also if it
+   * cannot move. A collection is no such reason, because it ends by itself.
+   */
+  reasonToMove(exchange: ReplayableExchange): ClusterError | undefined {
+    const { cluster, profile } = this.#parts
+    if (!cluster.isKuboSearching() || !exchange.canRewind || cluster.membersForUpload().length === 0) return undefined
+    const call = relayableCall(exchange.head)
+    if (call === undefined || !profile.allows(call.command)) return undefined
+    const message = 'a "pin ls" has locked the pins in the Kubo of this peer, and no other member has taken the upload: try again'
+    return new ClusterError({ code: 'kubo_unreachable' }, message)
   }
 
   async #relay(exchange: ReplayableExchange, client: FailoverClient, outage: ClusterError): Promise<void> {

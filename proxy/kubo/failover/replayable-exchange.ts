@@ -33,9 +33,13 @@ export class ReplayableExchange implements Exchange, Disposable {
     this.signal = exchange.signal
   }
 
+  get canRewind(): boolean {
+    return this.#pieces !== null && !this.response.hasBegun && !this.signal.aborted
+  }
+
   /** Takes the body away from its consumer, if another can still get all of it. @returns whether it did */
   rewind(): boolean {
-    if (this.#pieces === null || this.response.hasBegun || this.signal.aborted) return false
+    if (!this.canRewind) return false
     this.#consumer = undefined
     return true
   }

@@ -38,7 +38,7 @@ export interface KuboCall {
   readonly signal?: AbortSignal | undefined
 }
 
-interface KuboUploadCall {
+interface KuboUploadCall extends Pick<KuboCall, 'headers'> {
   readonly query: URLSearchParams
   /** The content type of the body. */
   readonly type: string
@@ -169,14 +169,26 @@ export class Upstream implements Disposable {
    * Runs a command with a body, which is read no faster than Kubo takes it. The answer may begin before the body has ended.
    * @throws ClusterError `kubo_unreachable`; the reason of `signal`, which ends the call at any time
    */
-  async upload(command: string, body: Readable, { query, type, signal, admits, cutOff, archives }: KuboUploadCall): Promise<KuboUpload> {
+  async upload(command: string, body: Readable, call: KuboUploadCall): Promise<KuboUpload> {
+    const { query, type, headers = [], signal, admits, cutOff, archives } = call
     signal.throwIfAborted()
     const authorization = this.authorization === null ? [] : ['Authorization', this.authorization]
     const request = (this.#tlsName === null ? openHttp : openHttps)({
       createConnection: () => this.connect(),
       method: 'POST',
       path: `/api/v0/${command}?${query}`,
-      headers: ['Host', this.host ?? 'kubo', 'Content-Type', type, ...authorization, 'Transfer-Encoding', 'chunked', 'Connection', 'close'],
+      headers: [
+        'Host',
+        this.host ?? 'kubo',
+        'Content-Type',
+        type,
+        ...headers,
+        ...authorization,
+        'Transfer-Encoding',
+        'chunked',
+        'Connection',
+        'close'
+      ],
       setHost: false
     })
     const stop = () => request.destroy()

@@ -8,6 +8,7 @@ function verdicts({ heartbeatError = '', pollError = '', isConnected = true }) {
   const parts = {
     isConnected: () => isConnected,
     isInOtherSwarm: () => false,
+    pinLock: {},
     gcGuard: () => ({}),
     informer: { identity: { id: null, addresses: [], error: pollError }, reportSection: { freeBytes: null } },
     tracker: { kuboError: heartbeatError, kuboGoneMs: heartbeatError === '' ? null : 0 }

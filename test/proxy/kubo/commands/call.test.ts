@@ -35,7 +35,7 @@ describe('a call is read as Kubo reads it', () => {
     '/api/v0/pin/add/a%2Fb',
     '/api/v0//pin/add',
     '/api/v0/../v0/pin/add',
-    '/api/v0/pin/verify',
+    '/api/v0/pin/remote/ls',
     '/api/v0/add/x/y',
     '/api/v0/add?n=true',
     '/api/v0/add?only-hash=',

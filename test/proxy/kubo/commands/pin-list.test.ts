@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { pagesOf } from '../../../../src/api/pin-page.ts'
+import { asDagPb } from '../../../../src/text/codec.ts'
 import { inline, testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { requestOf, sharedPin } from '../../../support/shared-pins.ts'
@@ -11,35 +12,39 @@ import { type TestCluster, testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
 
 const [recursive, direct, inner] = [testCid(1), testCid(2), testCid(3)]
+/** Unlike `recursive`, it is no raw block, and so may have links. */
+const folder = asDagPb(recursive)
 
-async function cluster(): Promise<TestCluster> {
+async function cluster(root = recursive): Promise<TestCluster> {
   const cluster = await testCluster()
   await cluster.pin(direct, { mode: 'direct', name: 'one <&>' })
-  await cluster.pin(recursive, { name: 'many' })
+  await cluster.pin(root, { name: 'many' })
   return cluster
 }
 
 const indirect: Scripted = (request, response, query) => {
   const arg = query.get('arg')
-  if (arg === null) return says({ Cid: inner, Type: 'indirect' }, { Cid: direct, Type: 'indirect' })(request, response, query)
+  if (arg === null) return says({ Cid: folder, Type: 'recursive' })(request, response, query)
   if (arg === inner) return says({ Keys: { [inner]: { Type: `indirect through ${recursive}` } } })(request, response, query)
   response.writeHead(500, { 'content-type': 'application/json' })
   response.end(`{"Message":"path '${arg}' is not pinned","Code":0,"Type":"error"}\n`)
 }
 
+const refs = says({ Ref: `${folder} -> ${inner}` }, { Ref: `${folder} -> ${direct}` })
+
 // Evidence for: IPFS proxy, `pin/ls`
-test('recursive and direct pins are those of the cluster, indirect ones those of Kubo, and each is listed once', async () => {
-  await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect })
-  await using proxy = await openTestIpfsProxy(await cluster(), kubo)
+test('recursive and direct pins are those of the cluster, indirect ones the blocks below them, and each is listed once', async () => {
+  await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect, refs })
+  await using proxy = await openTestIpfsProxy(await cluster(folder), kubo)
   const { text } = await call(proxy, 'pin/ls?stream=true&names=true')
   assert.equal(
     text,
-    `{"Cid":"${recursive}","Name":"many","Type":"recursive"}\n{"Cid":"${direct}","Name":"one \\u003c\\u0026\\u003e","Type":"direct"}\n` +
+    `{"Cid":"${folder}","Name":"many","Type":"recursive"}\n{"Cid":"${direct}","Name":"one \\u003c\\u0026\\u003e","Type":"direct"}\n` +
       `{"Cid":"${inner}","Type":"indirect"}\n`
   )
   const { Keys } = JSON.parse((await call(proxy, 'pin/ls')).text) as { Keys: Record<string, unknown> }
-  assert.deepEqual(Object.keys(Keys), [recursive, direct, inner].toSorted())
-  assert.deepEqual(Keys[recursive], { Type: 'recursive', Name: '' })
+  assert.deepEqual(Object.keys(Keys), [folder, direct, inner].toSorted())
+  assert.deepEqual(Keys[folder], { Type: 'recursive', Name: '' })
 })
 
 test('by type, by a part of the name, as text, and nothing at all', async () => {
@@ -147,4 +152,27 @@ test('arguments are answered each for itself, in the order asked', async () => {
   const unpinned = testCid(9)
   const unknown = await call(proxy, `pin/ls?arg=${unpinned}`)
   assert.deepEqual([unknown.status, JSON.parse(unknown.text).Message], [500, `path '${unpinned}' is not pinned`])
+})
+
+test('a block that Kubo lacks is not searched for in its pins', async () => {
+  const absent: Scripted = (_request, response) => void response.writeHead(500).end(`{"Message":"ipld: could not find ${inner}"}`)
+  await using kubo = await ScriptedKubo.start({ 'block/stat': absent, 'pin/ls': indirect })
+  await using proxy = await openTestIpfsProxy(await cluster(), kubo)
+  assert.match((await call(proxy, `pin/ls?arg=${inner}`)).text, /is not pinned/)
+  assert.ok(!kubo.calls.some(sent => sent.startsWith('pin/ls')))
+})
+
+test("a client that leaves ends Kubo's walk", async () => {
+  const state = { isWalking: false }
+  const endless: Scripted = (_request, response) => {
+    state.isWalking = true
+    response.on('close', () => (state.isWalking = false))
+  }
+  await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect, refs: endless })
+  await using proxy = await openTestIpfsProxy(await cluster(folder), kubo)
+  const client = connect(proxy.port, '127.0.0.1')
+  client.write('POST /api/v0/pin/ls?type=indirect HTTP/1.1\r\nHost: x\r\n\r\n')
+  await until('Kubo walks', () => state.isWalking)
+  client.destroy()
+  await until('the walk has ended', () => !state.isWalking)
 })
