@@ -4,7 +4,7 @@
  *
  * @see https://github.com/ipfs/boxo/tree/main/path
  */
-import { invalid } from '../errors.ts'
+import { type ClusterError, invalid } from '../errors.ts'
 import type { Cid, IpfsPath } from '../types.ts'
 import { parseCid, shorten, tryCid, tryKuboCid } from './codec.ts'
 
@@ -66,7 +66,11 @@ export function soleNameOf(text: string): string | undefined {
 /** Parses a CID, or a path in any spelling of Kubo's. `/ipfs/<cid>` is returned as the CID. @throws ClusterError `invalid` */
 export function parseTarget(text: string): Cid | IpfsPath {
   // A CID in base 64 may contain slashes.
-  return tryCid(text) ?? soleCidOf(text) ?? pathText(parsePath(text))
+  const cid = tryCid(text)
+  if (cid !== undefined) return cid
+  // A single word must be a regular CID: Kubo overlooks some typing errors at the end of one.
+  if (!/[/:]/.test(text)) throw noTarget(text)
+  return soleCidOf(text) ?? pathText(parsePath(text))
 }
 
 /** As {@link tryPath}. @throws ClusterError `invalid` */
@@ -77,7 +81,11 @@ export function parsePath(text: string): ContentPath {
   const [namespace, root] = cleanSegments(absolute)
   // That error names the part which is wrong.
   if (absolute.startsWith('/') && (namespace === 'ipfs' || namespace === 'ipld') && root !== undefined) parseCid(root)
-  throw invalid(`"${shorten(text)}" is neither a CID nor a path: expected bafybei…, Qm…, /ipfs/<cid>/… or /ipns/<name>`)
+  throw noTarget(text)
+}
+
+function noTarget(text: string): ClusterError {
+  return invalid(`"${shorten(text)}" is neither a CID nor a path: expected bafybei…, Qm…, /ipfs/<cid>/… or /ipns/<name>`)
 }
 
 function withoutScheme(text: string): string {

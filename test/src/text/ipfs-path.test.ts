@@ -12,7 +12,7 @@ test('a path with nothing below its root is that CID, in every spelling', () => 
   const spellings = [`/ipfs/${one}/`, `/ipld/${one}`, `ipfs://${one}`, `IPLD:${one}`, `/${one}`, `${one}/a/..`, `//ipfs/.//${one}`]
   for (const text of spellings) assert.equal(parseTarget(text), one, text)
   const version0 = parseCid('QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG')
-  assert.equal(parseTarget(base58btc.encode(cidBytes(version0))), version0)
+  assert.equal(parseTarget(`/ipfs/${base58btc.encode(cidBytes(version0))}`), version0)
 })
 
 test('dot segments can replace the root and the namespace', () => {
