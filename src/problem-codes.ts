@@ -58,6 +58,7 @@ export const problemTitles = {
   'unexpected-error': 'A peer had an unexpected error, and kept running',
   'disk-nearly-full': 'The disk of a peer is nearly full',
   'kubo-nearly-full': 'A Kubo is nearly full',
+  'kubo-import-differs': 'Kubos give the same upload different CIDs',
   'pins-not-imported': 'The pins of ipfs-cluster have not been imported yet',
   'no-secret': 'The network has no secret, so anyone can join',
   'two-secrets': 'Two secrets of the network are valid',

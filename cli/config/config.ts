@@ -465,7 +465,7 @@ export const rows = {
       'check_kubo_disk',
       flag,
       true,
-      'Whether the free space on the disk of `$IPFS_PATH` limits what the Kubo of this peer takes. Set false if its blocks are on another disk or in S3, or if it runs with `--repo-dir`: then only `Datastore.StorageMax` counts.',
+      'Whether the free space on its disk limits what the Kubo of this peer takes. Set false if its blocks are in S3, or on another disk than `$IPFS_PATH` that the peer cannot see, or if it runs with `--repo-dir`: then only `Datastore.StorageMax` counts.',
       rare
     ),
     pipelineCopies: row(

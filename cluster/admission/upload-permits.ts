@@ -8,7 +8,6 @@ import { ClusterError, isFault } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { formatSize } from '../../src/text/size.ts'
-import { isOutOfSpace } from '../kubo/kubo-faults.ts'
 import { type Candidate, canTake } from '../placement/allocator.ts'
 import type { KuboDisk } from '../reports/kubo-disk.ts'
 import type { FreeSpace } from '../space/free-space.ts'
@@ -20,7 +19,7 @@ export interface UploadPermitsParts {
   readonly admission: Pick<Admission, 'requireSwarm'>
   readonly swarm: Pick<SwarmGuard, 'refusal'>
   readonly space: Pick<FreeSpace, 'polledRoom' | 'polledRefusal' | 'reserve'>
-  readonly disk: Pick<KuboDisk, 'onOutOfSpace'>
+  readonly disk: Pick<KuboDisk, 'onWriteError'>
   readonly tracker: Pick<KuboTracker, 'checkDisk' | 'checkForCollection' | 'isKuboDiskHung'>
   readonly otherMembers: () => readonly Candidate[]
   readonly clock: Clock
@@ -128,7 +127,7 @@ export class UploadPermits {
     }
     const onKuboError = (message: string): void => {
       // Kubo's errors can quote the upload, so a customer could fake this one.
-      if (!prefix && isOutOfSpace(message)) disk.onOutOfSpace()
+      if (!prefix) disk.onWriteError(message)
     }
     return { count, onKuboError, signal: ended.signal, [Symbol.dispose]: () => held.dispose() }
   }

@@ -7,6 +7,7 @@ import type { HealthView } from './feature-health.ts'
 import type { DetectedProblem } from './problem.ts'
 import { etcdNotes } from './problems/etcd-problems.ts'
 import { findabilityNotes } from './problems/findability-problems.ts'
+import { importNotes } from './problems/import-problems.ts'
 import { kuboNotes } from './problems/kubo-advice.ts'
 import { Majority } from './problems/majority.ts'
 import { neverArrivedNotes, oldVersionNotes } from './problems/pin-problems.ts'
@@ -30,6 +31,7 @@ export function overview(observed: Observed, dated?: (problem: DetectedProblem) 
     ...etcdNotes(answering, reportOf),
     ...findabilityNotes(answering, reportOf),
     ...kuboNotes(view),
+    ...importNotes(view),
     ...features.flatMap(feature => feature.notes?.(view) ?? [])
   ]
   const { voters = consensus.voters } = consensus.isAvailable ? consensus : observed.outage()

@@ -102,6 +102,7 @@ const schemas = {
   filesStat: z.object({ CumulativeSize: z.number() }),
   routingEvent: z.object({ Type: z.number(), Responses: z.array(z.object({ ID: z.string() })).nullish() }),
   repoStat: z.object({ RepoSize: z.number(), StorageMax: z.number() }),
+  repoCount: z.object({ NumObjects: z.number().default(0), RepoPath: z.string().nullish() }),
   repoGcLine: z.object({ Key: z.object({ '/': cidText }).nullish(), Error: z.string().nullish() }),
   diagSys: z.object({
     diskinfo: z.object({ free_space: z.number(), total_space: z.number(), fstype: z.string().nullish() }).nullish(),
@@ -157,6 +158,7 @@ export class Kubo implements AsyncDisposable {
   })
   readonly #pinRequests = { asked: 0, failed: 0 }
   #unpins = 0
+  #freeBytesOf = async (disk: ReportedDisk): Promise<number> => disk.freeBytes
   #version: { readonly value: string | null; readonly readMs: number } | undefined
 
   constructor(settings: KuboSettings, gate: BlockGate) {
@@ -536,9 +538,21 @@ export class Kubo implements AsyncDisposable {
     return { freeBytes, fileSystem: Number(diskinfo.fstype) || undefined, folder: environment?.IPFS_PATH || undefined }
   }
 
-  /** Free bytes on the disk of the repository. `null` if Kubo does not say. */
+  /** Free bytes on the disk of the blocks. `null` if Kubo does not say. */
   async diskSpace(options: Abortable = {}): Promise<number | null> {
-    return (await this.disk(options))?.freeBytes ?? null
+    const disk = await this.disk(options)
+    return disk && (await this.#freeBytesOf(disk))
+  }
+
+  /** Has {@link diskSpace} ask `freeBytesOf`, because the blocks need not be on the disk that Kubo reports. */
+  measureDiskBy(freeBytesOf: (disk: ReportedDisk) => Promise<number>): void {
+    this.#freeBytesOf = freeBytesOf
+  }
+
+  /** Kubo lists all its blocks for this. @returns also the folder of the repository */
+  async countBlocks({ signal }: Abortable): Promise<{ readonly objects: number; readonly folder: string | undefined }> {
+    const { NumObjects, RepoPath } = await this.#transport.json('repo/stat?size-only=false', schemas.repoCount, { signal })
+    return { objects: NumObjects, folder: RepoPath || undefined }
   }
 
   /** @param options.isSizeOnly the objects are not counted, because that takes long */

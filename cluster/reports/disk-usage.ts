@@ -24,8 +24,8 @@ export interface DiskFacts {
   /** The magic number of `statfs`. */
   readonly fileSystem: number
   readonly seen: SeenDisk | undefined
-  /** The objects that Kubo had when a write failed for lack of space, although bytes were free. */
-  readonly objectsAtFailure: number | undefined
+  /** What Kubo has, as a share of what it had when a write failed for lack of space, although bytes were free. */
+  readonly shareOfFailure: number | undefined
 }
 
 export interface Scarcity {
@@ -35,11 +35,15 @@ export interface Scarcity {
   /** What Kubo may take of its disk. */
   readonly totalBytes: number
   readonly isEstimate: boolean
+  /** The limit is known only from a failed write, so `resource` is a guess. */
+  readonly hasWriteFailed?: boolean
 }
 
 export const ext4 = 0xef53
 /** A file wastes less than this at its end. */
 const blockBytes = 4_096
+/** Smaller blocks use up the inodes of a default ext4 before its bytes. */
+const smallBlockBytes = 16_384
 /** The folders over which flatfs spreads its files, and about the other files of a repository. */
 const layout = { foldersMax: 1_024, otherFiles: 30 } as const
 /** The defaults of `mke2fs`, by the size of the disk. */
@@ -62,15 +66,18 @@ const ampleInodes = 250_000
 
 /** `undefined` if Kubo's own count is about right. */
 export function scarcityOf(facts: DiskFacts): Scarcity | undefined {
-  const { repoBytes, maxBytes, freeBytes, objects, seen } = facts
+  const { repoBytes, maxBytes, freeBytes, objects, seen, shareOfFailure = 0 } = facts
   const takenBytes = Math.min(repoBytes + objects * blockBytes, seen?.usedBytes ?? Number.POSITIVE_INFINITY)
   const diskBytes = takenBytes + freeBytes
   const [ofBlocks, ofInodes] = [takenBytes / diskBytes, inodeShareOf(facts, diskBytes)]
-  const usedShare = Math.max(ofBlocks, ofInodes)
+  const ofFailure = Math.min(estimatedShareMax.failed, shareOfFailure)
+  const usedShare = Math.max(ofBlocks, ofInodes, ofFailure)
   const countedShare = repoBytes / Math.min(maxBytes, repoBytes + freeBytes)
   if (!(usedShare - countedShare > differenceMin)) return undefined
-  const resource = ofInodes > ofBlocks ? 'inodes' : 'blocks'
-  return { resource, usedShare, totalBytes: Math.round(Math.min(maxBytes, diskBytes)), isEstimate: seen === undefined }
+  const totalBytes = Math.round(Math.min(maxBytes, diskBytes))
+  if (usedShare > ofFailure) return { resource: ofInodes > ofBlocks ? 'inodes' : 'blocks', usedShare, totalBytes, isEstimate: !seen }
+  const resource = repoBytes < objects * smallBlockBytes ? 'inodes' : 'blocks'
+  return { resource, usedShare, totalBytes, isEstimate: true, hasWriteFailed: true }
 }
 
 export function inodeSupplyOf(seen: SeenDisk | undefined): InodeSupply {
@@ -81,14 +88,14 @@ export function inodeSupplyOf(seen: SeenDisk | undefined): InodeSupply {
   return free < reserve ? 'exhausted' : 'few'
 }
 
-function inodeShareOf({ objects, seen, fileSystem, objectsAtFailure }: DiskFacts, diskBytes: number): number {
+function inodeShareOf({ objects, seen, fileSystem, shareOfFailure }: DiskFacts, diskBytes: number): number {
   const files = filesFor(objects)
   if (seen !== undefined) {
     if (seen.inodes === null) return 0
     const taken = Math.min(files, seen.inodes.used)
     return Math.max(taken / (taken + seen.inodes.free), inodeSupplyOf(seen) === 'exhausted' ? 1 - inodeReserve.share : 0)
   }
-  if (objectsAtFailure !== undefined) return Math.min(estimatedShareMax.failed, files / filesFor(objectsAtFailure))
+  if (shareOfFailure !== undefined) return 0
   const ratio = fileSystem === ext4 ? ext4Ratios.find(({ belowBytes }) => diskBytes < belowBytes) : undefined
   const share = ratio ? files / (diskBytes / ratio.bytesPerInode) : 0
   // More files than the default allows show that the disk was formatted with more inodes.

@@ -7,7 +7,7 @@ import type { KuboIdentity } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import { type KuboSpace, writableBytes } from '../tracker/space-guard.ts'
 import type { Scarcity } from './disk-usage.ts'
-import type { KuboDisk } from './kubo-disk.ts'
+import type { DiskReading, KuboDisk } from './kubo-disk.ts'
 import { type ReportedSpace, reserveOf } from './member-space.ts'
 import type { Report } from './report.ts'
 
@@ -23,7 +23,7 @@ export interface InformerParts {
   readonly onChange?: () => void
 }
 
-type Size = Required<Pick<Report, 'repoBytes' | 'maxBytes' | 'totalBytes'>> & Pick<Report, 'scarcity'>
+type Size = Required<Pick<Report, 'repoBytes' | 'maxBytes' | 'totalBytes'>> & Pick<Report, 'scarcity' | 'isSizeUnchecked'>
 
 const retryMs = 2_000
 /** Polling interval while the tracker watches the free space. */
@@ -113,12 +113,15 @@ export class Informer {
   async #measure(signal: AbortSignal): Promise<void> {
     const { kubo, disk, log } = this.#parts
     try {
-      const [{ repoBytes, maxBytes }, reported] = await Promise.all([kubo.space({ signal }), kubo.disk({ signal })])
-      const { scarcity, inodes } = (reported && (await disk?.read(reported, { repoBytes, maxBytes }))) ?? {}
-      const totalBytes = Math.min(maxBytes, repoBytes + (reported?.freeBytes ?? maxBytes))
-      const limits = { limitBytes: Math.max(0, maxBytes - repoBytes), reserveBytes: reserveOf(maxBytes), ...(inodes && { inodes }) }
-      this.#size = { maxBytes, ...(scarcity ? sizeByScarcity(scarcity, repoBytes) : { repoBytes, totalBytes }) }
-      this.#space = { ...limits, diskBytes: reported && writableBytes(reported.freeBytes, limits) }
+      const [counted, reported] = await Promise.all([kubo.space({ signal }), kubo.disk({ signal })])
+      const { maxBytes } = counted
+      const reading: Partial<DiskReading> = (reported && (await disk?.read(reported, counted))) ?? {}
+      const { repoBytes = counted.repoBytes, freeBytes = reported?.freeBytes, scarcity, inodes, isSizeUnchecked } = reading
+      const totalBytes = Math.min(maxBytes, repoBytes + (freeBytes ?? maxBytes))
+      const size = { maxBytes, ...(scarcity ? sizeByScarcity(scarcity, repoBytes) : { repoBytes, totalBytes }) }
+      const limits = { limitBytes: Math.max(0, maxBytes - repoBytes), reserveBytes: reserveOf(size), ...(inodes && { inodes }) }
+      this.#size = { ...size, ...(isSizeUnchecked && { isSizeUnchecked }) }
+      this.#space = { ...limits, diskBytes: freeBytes === undefined ? null : writableBytes(freeBytes, limits) }
     } catch (error) {
       if (this.#space === null) throw error
       signal.throwIfAborted()
@@ -128,6 +131,6 @@ export class Informer {
 }
 
 /** All thresholds compare bytes, so the used share of the scarce resource is reported as that share of the total. */
-function sizeByScarcity({ resource, usedShare, totalBytes, isEstimate }: Scarcity, contentBytes: number): Omit<Size, 'maxBytes'> {
-  return { repoBytes: Math.round(usedShare * totalBytes), totalBytes, scarcity: { resource, contentBytes, isEstimate } }
+function sizeByScarcity({ usedShare, totalBytes, ...cause }: Scarcity, contentBytes: number): Omit<Size, 'maxBytes'> {
+  return { repoBytes: Math.round(usedShare * totalBytes), totalBytes, scarcity: { ...cause, contentBytes } }
 }

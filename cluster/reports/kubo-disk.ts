@@ -1,146 +1,170 @@
 /**
- * Gathers the facts for `disk-usage.ts`. Kubo reports only the type and the free bytes of its disk, so the peer looks for that disk on its
- * own machine, and has Kubo count its blocks now and then.
+ * Measures what Kubo has and what is free for it. Kubo reports the disk of `$IPFS_PATH`, which need not have the blocks, and a running
+ * count of bytes, which misses whatever happens to its files by hand or in a crash. So a peer that can enter Kubo's folders goes by those.
+ * Another one has Kubo count its blocks, and learns from writes that fail.
  */
-import type { StatsFs } from 'node:fs'
-import type { Clock } from '../../src/runtime/clock.ts'
-import { AbortScope, type Tasks, unlessAborted } from '../../src/runtime/lifetime.ts'
+import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Kubo, ReportedDisk } from '../kubo/kubo.ts'
 import { isOutOfSpace } from '../kubo/kubo-faults.ts'
 import type { InodeSupply } from '../tracker/space-guard.ts'
-import { type DiskFacts, inodeSupplyOf, type Scarcity, type SeenDisk, scarcityOf } from './disk-usage.ts'
+import type { DiskFinder, FoundDisk } from './disk-finder.ts'
+import { type DiskFacts, inodeSupplyOf, type Scarcity, scarcityOf } from './disk-usage.ts'
+import type { FolderSize } from './folder-size.ts'
+import { PacedMeasurement, type PacedMeasurementParts, type Usage } from './paced-measurement.ts'
 
-type Stats = Pick<StatsFs, 'type' | 'bsize' | 'blocks' | 'bfree' | 'bavail' | 'files' | 'ffree'>
-
-export interface KuboDiskParts {
-  readonly kubo: Pick<Kubo, 'size'>
-  readonly statfs: (folder: string) => Promise<Stats>
+export interface KuboDiskParts extends PacedMeasurementParts {
+  readonly kubo: Pick<Kubo, 'space' | 'countBlocks'>
+  readonly finder: Pick<DiskFinder, 'find'>
+  readonly sizeOf: (folder: string, options: Abortable) => Promise<FolderSize>
   /** Whether Kubo keeps its blocks in files. */
   readonly hasFiles: () => boolean
   /** The error with which Kubo fails to store pins at present. */
   readonly failure: () => string | undefined
-  /** There is something new for the next {@link KuboDisk.read}. */
-  readonly onChange: () => void
-  readonly tasks: Pick<Tasks, 'run'>
-  readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
 export interface DiskReading {
-  readonly scarcity: Scarcity | undefined
-  readonly inodes: InodeSupply
+  /** Kubo's count, corrected by the size of its files. */
+  readonly repoBytes: number
+  readonly freeBytes: number
+  readonly scarcity?: Scarcity | undefined
+  /** Absent if the blocks need no inodes. */
+  readonly inodes?: InodeSupply
+  /** Kubo's count could be wrong, and the peer cannot read the files to check it. */
+  readonly isSizeUnchecked?: boolean
 }
 
 type Size = Pick<DiskFacts, 'repoBytes' | 'maxBytes'>
+type Folders = NonNullable<FoundDisk['folders']>
 
-/** Two readings of one disk differ by what was written in between. */
-const tolerance = { share: 0.001, bytes: 4 << 20 } as const
-/** A disk that was found counts as lost only after so many readings in a row have differed from Kubo's. */
-const missesMax = 3
-const statMs = 2_000
-/** Kubo lists all its blocks to count them. So it rests this many times as long, and counts only after its size has changed by this share. */
-const counting = { restFactor: 100, changeShare: 0.01 } as const
+interface Sample {
+  readonly objects: number
+  /** What the files have more than Kubo counts. Kubo counts later writes correctly, so this holds until the next sample. */
+  readonly correctionBytes: number
+  /** The correction has changed. Writes and removals during the sample can cause that too, so another one follows. */
+  readonly isUnconfirmed: boolean
+}
+
+/** A count that is wrong by less than this is left as it is. */
+const tolerance = { share: 0.01, bytesMin: 1 << 20 } as const
+/** Files that are deleted by hand change nothing that Kubo reports, except the free bytes. */
+const sampleValidMs = 3_600_000
 /** With fewer bytes free, they explain a failed write. */
 const fewBytes = 8 << 20
-/** A failed write is disproved by this many times the objects, and forgotten after this time, in which the disk may have been replaced. */
+/** A failed write is disproved by this many times the content, and forgotten after this time, in which the disk may have been replaced. */
 const proof = { growth: 1.02, validMs: 7 * 86_400_000 } as const
 
 export class KuboDisk {
   readonly #parts: KuboDiskParts
-  readonly #ownFolder: string
-  #found: { readonly folder: string; readonly misses: number } | undefined
-  /** A disk that hangs would otherwise take one thread of Node.js after the other. */
-  readonly #pendingStats = new Map<string, Promise<Stats | undefined>>()
-  #count: { readonly objects: number; readonly repoBytes: number } | undefined
-  #nextCountMs = Number.NEGATIVE_INFINITY
+  readonly #sample: PacedMeasurement<Sample>
+  readonly #count: PacedMeasurement<Awaited<ReturnType<Kubo['countBlocks']>>>
+  #correctionBytes = 0
   #hasWriteFailed = false
   #werePinsFailing = false
-  #proof: { readonly objects: number; readonly untilMs: number } | undefined
+  #proof: { readonly repoBytes: number; objects: number | undefined; readonly untilMs: number } | undefined
 
-  /** @param settings.ownFolder is often on Kubo's disk too, also if both run in containers */
-  constructor(parts: KuboDiskParts, { ownFolder }: { readonly ownFolder: string }) {
+  constructor(parts: KuboDiskParts) {
     this.#parts = parts
-    this.#ownFolder = ownFolder
+    this.#sample = new PacedMeasurement(parts, { name: 'sample blocks' })
+    this.#count = new PacedMeasurement(parts, { name: 'count blocks' })
   }
 
-  /** Call it if Kubo has refused a write for lack of space. */
-  onOutOfSpace(): void {
+  /** The size of the repository for which Kubo counts these bytes. */
+  corrected(repoBytes: number): number {
+    return Math.max(0, repoBytes + this.#correctionBytes)
+  }
+
+  /** Call it with each error of an upload that Kubo has refused. */
+  onWriteError(message: string): void {
+    if (!showsFullDisk(message)) return
     this.#hasWriteFailed = true
     this.#parts.onChange()
   }
 
-  /** Does not wait for a count. @returns `undefined` if only Kubo's bytes can be judged */
-  async read(disk: ReportedDisk, size: Size): Promise<DiskReading | undefined> {
-    const { fileSystem, freeBytes } = disk
-    if (fileSystem === undefined || !this.#parts.hasFiles()) return undefined
-    const seen = await this.#look(disk)
+  /** Does not wait for a sample or a count. */
+  async read(disk: ReportedDisk, size: Size): Promise<DiskReading> {
+    const { finder, hasFiles } = this.#parts
+    const { fileSystem, folder = this.#count.last?.value.folder } = disk
+    if (fileSystem === undefined) return { repoBytes: size.repoBytes, freeBytes: disk.freeBytes }
+    const seen = await finder.find({ ...disk, folder })
+    const usage = { ...size, freeBytes: seen?.freeBytes ?? disk.freeBytes }
+    // Without `$IPFS_PATH`, Kubo names its folder only with a count.
+    if (folder === undefined) this.#countIfDue(usage)
+    if (!hasFiles()) return { repoBytes: size.repoBytes, freeBytes: usage.freeBytes }
+    const sample = this.#currentSample(usage, seen?.folders)
+    this.#correctionBytes = sample?.correctionBytes ?? 0
+    const repoBytes = this.corrected(size.repoBytes)
     const inodes = inodeSupplyOf(seen)
-    const uncounted = { ...size, freeBytes, fileSystem, seen, objects: Number.POSITIVE_INFINITY, objectsAtFailure: undefined }
+    const isExplained = seen?.folders !== undefined || usage.freeBytes <= fewBytes || inodes === 'exhausted'
+    this.#noteFailure(usage, { isExplained })
+    const facts = { ...usage, repoBytes, fileSystem, seen, objects: Number.POSITIVE_INFINITY, shareOfFailure: undefined }
+    const reading = { repoBytes, freeBytes: usage.freeBytes, inodes, isSizeUnchecked: sample === undefined }
     // If all that is on the disk would make no difference, it does not matter how much of it is Kubo's.
-    if (seen !== undefined && scarcityOf(uncounted) === undefined) return { scarcity: undefined, inodes }
-    this.#countIfDue(size)
-    if (this.#count === undefined) return { scarcity: undefined, inodes }
-    const objects = Math.round(this.#count.objects * (size.repoBytes / Math.max(1, this.#count.repoBytes)))
-    return { scarcity: scarcityOf({ ...uncounted, objects, objectsAtFailure: this.#objectsAtFailure(objects, disk) }), inodes }
+    if (seen !== undefined && this.#proof === undefined && scarcityOf(facts) === undefined) return reading
+    if (sample === undefined && (seen?.folders === undefined || this.#sample.hasFailed)) this.#countIfDue(usage)
+    const objects = objectsIn(sample ? this.#sample : this.#count, usage)
+    if (objects === undefined) return reading
+    return { ...reading, scarcity: scarcityOf({ ...facts, objects, shareOfFailure: this.#shareOfFailure(usage, objects) }) }
   }
 
-  async #look(disk: ReportedDisk): Promise<SeenDisk | undefined> {
-    const found = this.#found
-    this.#found = undefined
-    for (const folder of new Set([found?.folder, disk.folder, this.#ownFolder])) {
-      const stats = folder === undefined ? undefined : await this.#stat(folder)
-      if (folder === undefined || stats === undefined || stats.type !== disk.fileSystem) continue
-      const misses = hasSameFreeBytes(stats, disk) ? 0 : folder === found?.folder ? found.misses + 1 : missesMax
-      if (misses >= missesMax) continue
-      this.#found = { folder, misses }
-      const { blocks, bfree, bsize, files, ffree } = stats
-      return { usedBytes: (blocks - bfree) * bsize, inodes: files > 0 ? { used: files - ffree, free: ffree } : null }
+  #countIfDue(usage: Usage): void {
+    this.#count.startIfDue(usage, signal => this.#parts.kubo.countBlocks({ signal }))
+  }
+
+  /** A busy disk can be out of sight for a moment, so a sample outlasts that. */
+  #currentSample(usage: Usage, folders: Folders | undefined): Sample | undefined {
+    const last = this.#sample.last?.value
+    const isOld = this.#sample.ageMs >= sampleValidMs
+    const isOutdated = isOld || last?.isUnconfirmed
+    if (folders) this.#sample.startIfDue(usage, signal => this.#takeSample(folders, usage, { signal }), { isOutdated })
+    return isOld && (folders === undefined || this.#sample.hasFailed) ? undefined : last
+  }
+
+  async #takeSample({ blocks, others }: Folders, before: Usage, options: Abortable): Promise<Sample> {
+    const { kubo, sizeOf } = this.#parts
+    let { bytes, marginBytes, files: objects } = await sizeOf(blocks, options)
+    for (const folder of others) {
+      const size = await sizeOf(folder, options)
+      bytes += size.bytes
+      marginBytes += size.marginBytes
     }
-    return undefined
+    const after = await kubo.space(options)
+    const differenceBytes = Math.round(bytes - (before.repoBytes + after.repoBytes) / 2)
+    const toleratedBytes = Math.max(tolerance.bytesMin, tolerance.share * Math.min(before.maxBytes, bytes + before.freeBytes))
+    const doubtBytes = marginBytes + Math.abs(after.repoBytes - before.repoBytes) + toleratedBytes
+    // A figure changes only if the sample disproves it, so that it does not follow the noise.
+    const last = this.#correctionBytes
+    const correctionBytes = [last, 0].find(known => Math.abs(differenceBytes - known) <= doubtBytes) ?? differenceBytes
+    return { objects, correctionBytes, isUnconfirmed: correctionBytes !== last }
   }
 
-  async #stat(folder: string): Promise<Stats | undefined> {
-    const begin = (): Promise<Stats | undefined> =>
-      this.#parts
-        .statfs(folder)
-        .catch(() => undefined)
-        .finally(() => this.#pendingStats.delete(folder))
-    const stats = this.#pendingStats.get(folder) ?? begin()
-    this.#pendingStats.set(folder, stats)
-    using limit = new AbortScope([], { ms: statMs })
-    return await unlessAborted(stats, limit.signal).catch(() => undefined)
-  }
-
-  #countIfDue({ repoBytes }: Size): void {
-    const { kubo, tasks, clock, onChange } = this.#parts
-    const beganMs = clock.monotonicMs()
-    const isCurrent = this.#count && Math.abs(repoBytes - this.#count.repoBytes) <= counting.changeShare * repoBytes
-    if (isCurrent || beganMs < this.#nextCountMs) return
-    this.#nextCountMs = Number.POSITIVE_INFINITY
-    tasks.run('count blocks', async signal => {
-      // A Kubo that fails has a problem of its own, and the last count stays.
-      const size = await kubo.size({ isSizeOnly: false, signal }).catch(() => undefined)
-      const endMs = clock.monotonicMs()
-      this.#nextCountMs = endMs + counting.restFactor * (endMs - beganMs)
-      if (size === undefined) return
-      this.#count = { objects: Number(size.objects), repoBytes: Number(size.repoBytes) }
-      onChange()
-    })
-  }
-
-  #objectsAtFailure(objects: number, { freeBytes }: ReportedDisk): number | undefined {
+  #noteFailure(usage: Usage, { isExplained }: { readonly isExplained: boolean }): void {
     const { failure, clock } = this.#parts
     const nowMs = clock.monotonicMs()
     // The error of a pin is still shown for a while after a collection, so only its beginning says how much had fitted.
-    const arePinsFailing = isOutOfSpace(failure() ?? '')
+    const arePinsFailing = showsFullDisk(failure() ?? '')
     const hasJustFailed = this.#hasWriteFailed || (arePinsFailing && !this.#werePinsFailing)
     this.#hasWriteFailed = false
     this.#werePinsFailing = arePinsFailing
-    if (hasJustFailed && freeBytes > fewBytes) this.#proof = { objects, untilMs: nowMs + proof.validMs }
-    if (this.#proof && (objects > proof.growth * this.#proof.objects || nowMs > this.#proof.untilMs)) this.#proof = undefined
-    return this.#proof?.objects
+    if (hasJustFailed && !isExplained) this.#proof = { repoBytes: usage.repoBytes, objects: undefined, untilMs: nowMs + proof.validMs }
+    if (this.#proof && nowMs > this.#proof.untilMs) this.#proof = undefined
+  }
+
+  /** Either the inodes or the bytes of some disk have ended, so Kubo is surely at that limit again only once it has as much of both. */
+  #shareOfFailure({ repoBytes }: Usage, objects: number): number | undefined {
+    if (this.#proof === undefined) return undefined
+    this.#proof.objects ??= objects
+    const share = Math.min(repoBytes / Math.max(1, this.#proof.repoBytes), (objects + 1) / (this.#proof.objects + 1))
+    if (share > proof.growth) this.#proof = undefined
+    return this.#proof && share
   }
 }
 
-function hasSameFreeBytes({ blocks, bavail, bsize }: Stats, { freeBytes }: ReportedDisk): boolean {
-  return Math.abs(bavail * bsize - freeBytes) <= tolerance.share * blocks * bsize + tolerance.bytes
+/** New bytes may be one large block or many tiny ones, so only a measurement raises the number. A collection lowers it at once. */
+function objectsIn({ last }: Pick<PacedMeasurement<{ readonly objects: number }>, 'last'>, { repoBytes }: Usage): number | undefined {
+  return last && Math.round(last.value.objects * (repoBytes < last.usage.repoBytes ? repoBytes / last.usage.repoBytes : 1))
+}
+
+/** After one failed write to its journal, Kubo's database repeats that error until a restart, however much is free. */
+function showsFullDisk(message: string): boolean {
+  return isOutOfSpace(message) && !/\d\.log: /.test(message)
 }

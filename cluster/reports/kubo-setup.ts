@@ -1,6 +1,8 @@
 /** Polls Kubo for its version, sets what keeps content safe, and looks for harmful settings. The result goes into this peer's report. */
 
-import { blockstoreType } from '../../src/kubo/datastore.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { blockstoreType, layoutIn, type RepositoryLayout } from '../../src/kubo/datastore.ts'
+import { importValuesIn } from '../../src/kubo/import-settings.ts'
 import { missingSettings, settingOf } from '../../src/kubo/recommended-settings.ts'
 import { Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import { isLocalOnly } from '../../src/text/address.ts'
@@ -12,6 +14,8 @@ export interface KuboSetupParts {
   readonly kubo: Pick<Kubo, 'version' | 'swarm' | 'config' | 'onDisconnect'>
   readonly safety: Pick<SafetySettings, 'apply' | 'suspectRestart'>
   readonly onChange: () => void
+  /** {@link KuboSetup.layout} has changed. */
+  readonly onLayout: () => void
 }
 
 interface KuboSetupSettings extends Pick<KuboSettings, 'api' | 'authorization'> {
@@ -34,6 +38,7 @@ export class KuboSetup {
   readonly #settings: KuboSetupSettings
   readonly #wakeup = new Wakeup()
   #section: Report['kuboSetup']
+  #layout: RepositoryLayout | undefined
 
   constructor(parts: KuboSetupParts, settings: KuboSetupSettings) {
     const { intervalMs } = settings
@@ -45,6 +50,11 @@ export class KuboSetup {
   /** `undefined` while Kubo is unreachable. */
   get reportSection(): Report['kuboSetup'] {
     return this.#section
+  }
+
+  /** As of Kubo's last answer. */
+  get layout(): RepositoryLayout | undefined {
+    return this.#layout
   }
 
   #watch(): void {
@@ -71,6 +81,7 @@ export class KuboSetup {
     const version = await kubo.version({ signal })
     const filters = await kubo.swarm.addressFilters({ signal })
     const config = await kubo.config({ signal })
+    this.#setLayout(config ? layoutIn(config) : undefined)
     const safety = await this.#parts.safety.apply(config, { version, signal })
     const { api } = this.#settings
     return {
@@ -79,8 +90,14 @@ export class KuboSetup {
       hashesOnRead: isHashingOnRead({ version, safety }),
       ...(plainMultiaddr.test(api) && { api }),
       ...(filters.length > 0 && { addressFilters: { count: filters.length, named: filters.slice(0, namedMax) } }),
-      ...(config && findingsIn(config, this.#settings))
+      ...(config && { ...findingsIn(config, this.#settings), imports: importValuesIn(config, version) })
     }
+  }
+
+  #setLayout(layout: RepositoryLayout | undefined): void {
+    if (isDeepStrictEqual(layout, this.#layout)) return
+    this.#layout = layout
+    this.#parts.onLayout()
   }
 }
 

@@ -31,13 +31,14 @@ export type Threshold = 'crowded' | 'short' | 'nearly full' | 'moves stop' | 'fu
 
 /** The room that is left at each threshold, as a share of the usable space. */
 const roomShares = { crowded: 0.4, short: 0.25, 'moves stop': 0.05, full: 0 } as const
-/** The free space at `nearly full`, as a share of `Datastore.StorageMax`. Kubo's own periodic collection starts at the same level. */
+/** The free space at `nearly full`, as a share of the total. */
 const nearlyFullShare = 0.1
-const reserve = { share: 0.01, bytesMax: 1 << 30 } as const
+/** On a small disk, a high `Datastore.StorageMax` raises the reserve up to `smallDiskBytes`, which is that of Kubo's default limit. */
+const reserve = { share: 0.01, smallDiskBytes: 100e6, bytesMax: 1 << 30 } as const
 
 /** Pins are still being fetched when a Kubo becomes full, and a disk without a free byte can damage a repository. */
-export function reserveOf(storageMaxBytes: number): number {
-  return Math.min(reserve.bytesMax, reserve.share * storageMaxBytes)
+export function reserveOf({ maxBytes = 0, totalBytes = maxBytes }: Omit<ReportedSpace, 'freeBytes'>): number {
+  return Math.min(reserve.bytesMax, reserve.share * maxBytes, Math.max(reserve.smallDiskBytes, reserve.share * totalBytes))
 }
 
 /** The bytes that fit until the member reaches `threshold`. Negative beyond it, and `null` if its free space is unknown. */
@@ -53,8 +54,8 @@ export function hasReached(threshold: Threshold, space: ReportedSpace): boolean 
 /** The free bytes that a member reports at the moment when it reaches `threshold`. */
 export function freeBytesAt(threshold: Threshold, space: Omit<ReportedSpace, 'freeBytes'>): number {
   const { maxBytes = 0, totalBytes = maxBytes } = space
-  const reserveBytes = reserveOf(maxBytes)
+  const reserveBytes = reserveOf(space)
   if (threshold !== 'nearly full') return reserveBytes + roomShares[threshold] * Math.max(0, totalBytes - reserveBytes)
-  // A limit far above the disk must not make an empty Kubo nearly full.
-  return Math.max(freeBytesAt('moves stop', space), Math.min(nearlyFullShare * maxBytes, freeBytesAt('short', space)))
+  // The reserve of a very small disk is more than a tenth, and the warning must come before it.
+  return Math.max(freeBytesAt('moves stop', space), nearlyFullShare * totalBytes)
 }

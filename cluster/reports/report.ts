@@ -70,7 +70,16 @@ const shape = z.object({
   /** The size of its Kubo's repository, with garbage and manual pins. With `scarcity`, the used share of that resource times `totalBytes`. */
   repoBytes: z.number().optional(),
   /** What runs out first, unless that is the bytes which Kubo counts (`disk-usage.ts`). `contentBytes` is that count. */
-  scarcity: z.object({ resource: z.enum(['blocks', 'inodes']), contentBytes: z.number(), isEstimate: z.boolean() }).optional(),
+  scarcity: z
+    .object({
+      resource: z.enum(['blocks', 'inodes']),
+      contentBytes: z.number(),
+      isEstimate: z.boolean(),
+      hasWriteFailed: z.boolean().optional()
+    })
+    .optional(),
+  /** See `DiskReading.isSizeUnchecked`. */
+  isSizeUnchecked: z.boolean().optional(),
   /** Version and settings of its Kubo. Absent while that does not answer. */
   kuboSetup: z
     .object({
@@ -101,6 +110,8 @@ const shape = z.object({
         .optional(),
       /** COMPAT(0.8.0): its peers choose the holder for a read by this. What they say in it comes from Kubo's file, so it is not read. */
       hashesOnRead: z.boolean().optional(),
+      /** The settings that decide on CIDs, as far as they are set. Absent if Kubo does not show them. */
+      imports: z.record(z.string(), z.union([z.string(), z.number(), z.boolean()])).optional(),
       hasDefaultStorageMax: z.boolean().optional(),
       /** It closes connections above this number (`Swarm.ConnMgr.HighWater`). */
       highWater: z.number().optional(),

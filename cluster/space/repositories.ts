@@ -14,12 +14,14 @@ import type { Kubo } from '../kubo/kubo.ts'
 import { type Caller, converted, endpoint, tuple } from '../net/endpoint.ts'
 import { polledItems } from '../net/polled-streams.ts'
 import type { Rpc } from '../net/rpc.ts'
+import type { KuboDisk } from '../reports/kubo-disk.ts'
 import type { GarbageCollector } from './garbage-collector.ts'
 import { type GcSessions, garbageEndpoint } from './gc-sessions.ts'
 
 export interface RepositoriesParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly kubo: Pick<Kubo, 'size'>
+  readonly disk: Pick<KuboDisk, 'corrected'>
   readonly collection: Pick<GarbageCollector, 'collect'>
   readonly runs: GcSessions
   readonly members: () => readonly PeerId[]
@@ -131,13 +133,14 @@ export class Repositories {
   }
 
   async #ownSize({ isSizeOnly, signal }: { readonly isSizeOnly: boolean; readonly signal: AbortSignal }): Promise<Size> {
-    const { kubo, clock } = this.#parts
+    const { kubo, disk, clock } = this.#parts
     const startMs = clock.monotonicMs()
     const last = this.#last.get(isSizeOnly)
     if (last !== undefined && this.#restsUntilMs - startMs > restLeftMsMin) return last
     let restMsMax = abortedRestMsMax
     try {
-      const size = await kubo.size({ isSizeOnly, signal })
+      const counted = await kubo.size({ isSizeOnly, signal })
+      const size = { ...counted, repoBytes: BigInt(disk.corrected(Number(counted.repoBytes))) }
       this.#last.set(isSizeOnly, size)
       restMsMax = completedRestMsMax
       return size

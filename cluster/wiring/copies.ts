@@ -80,7 +80,8 @@ export function buildCopies(
     readBarrier,
     suspendAutomatic: () => features.parts.hooks.suspendAutoGc()
   })
-  const repositories = new Repositories({ rpc, kubo, collection, runs: new GcSessions({ collection, clock, tasks }), members, clock })
+  const runs = new GcSessions({ collection, clock, tasks })
+  const repositories = new Repositories({ rpc, kubo, disk: ipfs.disk, collection, runs, members, clock })
   return {
     repositories,
     collection,

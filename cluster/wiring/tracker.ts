@@ -1,5 +1,5 @@
 /** Builds what this peer does with its Kubo: the pins that it should hold, its free space, and connections to other Kubos. */
-import { statfs } from 'node:fs/promises'
+import { readFile, statfs } from 'node:fs/promises'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { kuboHostAndPort } from '../../src/text/address.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -15,7 +15,9 @@ import { OriginPeerings } from '../kubo/origin-peerings.ts'
 import { swarmKindOf } from '../kubo/swarm-kind.ts'
 import { SwarmTunnels, swarmProtocol } from '../kubo/swarm-tunnels.ts'
 import { holds } from '../placement/allocator.ts'
+import { DiskFinder } from '../reports/disk-finder.ts'
 import { Findability } from '../reports/findability.ts'
+import { estimateFolderSize } from '../reports/folder-size.ts'
 import { Informer } from '../reports/informer.ts'
 import { KuboDisk } from '../reports/kubo-disk.ts'
 import { KuboSetup } from '../reports/kubo-setup.ts'
@@ -146,15 +148,16 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
   const intervalMs = settings.informerIntervalMs
   const hasFiles = () => kuboSetup.reportSection?.blockstore === undefined
   const failure = () => tracker.kuboFailure?.text
-  const disk = new KuboDisk(
-    { kubo, statfs, hasFiles, failure, onChange: () => informer.wake(), tasks, clock },
-    { ownFolder: settings.dataFolder }
-  )
+  const measureAgain = () => informer.wake()
+  const readText = (file: string) => readFile(file, 'utf8')
+  const finder = new DiskFinder({ statfs, readText, layout: () => kuboSetup.layout }, { ownFolder: settings.dataFolder })
+  kubo.measureDiskBy(reported => finder.freeBytes(reported))
+  const disk = new KuboDisk({ kubo, finder, sizeOf: estimateFolderSize, hasFiles, failure, onChange: measureAgain, tasks, clock })
   const informer: Informer = new Informer({ kubo, disk, reservedBytes: () => tracker.missingBytes, clock, log, onChange }, { intervalMs })
   const onWritten = (keys: readonly string[]) =>
     emit('kubo configured', `${settings.name} has set ${keys.join(', ')} in its Kubo, which applies that from its next start`)
   const safety = new SafetySettings({ kubo, store, clock, onWritten })
-  const kuboSetup: KuboSetup = new KuboSetup({ kubo, safety, onChange }, { ...settings.kubo, intervalMs })
+  const kuboSetup: KuboSetup = new KuboSetup({ kubo, safety, onChange, onLayout: measureAgain }, { ...settings.kubo, intervalMs })
   const pinned = () => tracker.counts().pinned
   const findability = new Findability({ kubo, pinned, clock, onChange }, { hasGateway: settings.gateway !== null })
   const otherKubo = settings.proxyKubo === null ? undefined : opened.use(new Kubo({ ...settings.kubo, api: settings.proxyKubo }, openGate))

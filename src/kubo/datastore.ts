@@ -49,7 +49,25 @@ export function blockstoreType(config: object): string | undefined {
   return blockstoreOf(config)?.type
 }
 
+/** Where a Kubo keeps its data. A path that is not absolute is below `$IPFS_PATH`. */
+export interface RepositoryLayout {
+  readonly blocks: string
+  /** The other datastores, which Kubo's count of bytes includes. */
+  readonly others: readonly string[]
+  /** `Addresses.API`. Kubo writes one of them into its folder while it runs. */
+  readonly apiAddresses: readonly string[]
+}
+
+/** `undefined` if the blocks are in no folder, as with S3. */
+export function layoutIn(config: object): RepositoryLayout | undefined {
+  const blocks = blockstoreOf(config)?.path
+  if (blocks === undefined) return undefined
+  const others = pathsIn(specOf(config)).filter(path => path !== blocks)
+  return { blocks, others, apiAddresses: [settingOf(config, 'Addresses.API')].flat().filter(address => typeof address === 'string') }
+}
+
 interface Spec {
+  readonly path?: string
   readonly type?: string
   readonly mountpoint?: string
   readonly mounts?: readonly Spec[]
@@ -59,7 +77,16 @@ interface Spec {
 }
 
 function blockstoreOf(config: object): Spec | undefined {
-  return innermost(settingOf(config, specKey) as Spec | undefined) // Kubo does not start with another shape
+  return innermost(specOf(config))
+}
+
+function specOf(config: object): Spec | undefined {
+  return settingOf(config, specKey) as Spec | undefined // Kubo does not start with another shape
+}
+
+function pathsIn(spec: Spec | undefined): readonly string[] {
+  if (spec === undefined) return []
+  return spec.path ? [spec.path] : [spec.child, ...(spec.mounts ?? [])].flatMap(pathsIn)
 }
 
 function innermost(spec: Spec | undefined): Spec | undefined {

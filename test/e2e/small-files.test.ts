@@ -43,8 +43,14 @@ test('files of 400 bytes, 8 KiB and 1 MiB fill a disk as status says, and health
   // This one is like a peer on another machine, which has only what Kubo reports.
   await using kubo = kuboClient(node.address, { timeoutMs: 60_000 })
   await using tasks = new Tasks((_, error) => assert.ifError(error))
-  const blind = { kubo, statfs: () => Promise.reject(new Error('ENOENT')), hasFiles: () => true, failure: () => undefined }
-  const hidden = new KuboDisk({ ...blind, onChange() {}, tasks, clock: { monotonicMs: () => 0 } }, { ownFolder: '' })
+  const blind = {
+    kubo,
+    finder: { find: async () => undefined },
+    sizeOf: () => assert.fail(),
+    hasFiles: () => true,
+    failure: () => undefined
+  }
+  const hidden = new KuboDisk({ ...blind, onChange() {}, tasks, clock: { monotonicMs: () => 0 } })
   const log = openLog({ level: 'silent', name: 'test' })
   const remote = new Informer({ kubo, disk: hidden, reservedBytes: () => 0, clock, log }, { intervalMs: 1_000 })
   const remoteShare = async () => {
@@ -72,7 +78,7 @@ test('files of 400 bytes, 8 KiB and 1 MiB fill a disk as status says, and health
       while (!/no space left/.test(await add(node.url, { count: 1, bytes }).catch(String)))
         await add(node.url, { count: 5, bytes }).catch(String)
       await until('the estimate has a count', async () => (await remoteShare()) > 0.2)
-      hidden.onOutOfSpace()
+      hidden.onWriteError('no space left on device')
       assert.ok((await remoteShare()) > 0.9)
     }
     for (const { error } of await Array.fromAsync(client.collectGarbage())) assert.equal(error, '')

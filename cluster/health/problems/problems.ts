@@ -16,6 +16,7 @@ import { wrongClocks } from './clock-problems.ts'
 import { connectivityProblems } from './connectivity-problems.ts'
 import { etcdProblems } from './etcd-problems.ts'
 import { unfindableKubo } from './findability-problems.ts'
+import { differingImports } from './import-problems.ts'
 import {
   blockedKubo,
   failingKubo,
@@ -106,6 +107,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...checkEach(answering, uncaughtError),
     ...checkEach(answering, nearlyFullDisk),
     ...checkEach(peers, nearlyFullKubo),
+    ...differingImports(view),
     ...(wayToPins !== null && pins() === 0 ? [detectedIn('pins-not-imported', { urgency: 'later' }, wayToPins)] : []),
     ...wrongClocks(peers, observed.known),
     ...secrets(observed),

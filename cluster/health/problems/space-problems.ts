@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { removedPins } from '../../../src/text/name-lists.ts'
 import { formatSize } from '../../../src/text/size.ts'
-import type { PeerHealth } from '../../../src/types.ts'
+import type { PeerHealth, ProblemCode } from '../../../src/types.ts'
 import { freeBytesAt, type ReportedSpace, roomUntil } from '../../reports/member-space.ts'
 import type { Report } from '../../reports/report.ts'
 import { reportSection } from '../../reports/report-section.ts'
@@ -13,6 +13,7 @@ export const autoGcOffSection = reportSection('isAutoGcOff', z.boolean())
 
 export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: Report): DetectedProblem {
   const { kuboDiskBytes: diskBytes } = report
+  if (report.scarcity?.hasWriteFailed) return failedWrite('kubo-full', ofPeer(id, 'act'), name, report)
   if (report.scarcity?.resource === 'inodes')
     return detected(
       'kubo-full',
@@ -28,20 +29,17 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
       ...adviceForGarbage(report),
       adviceForLimit(report),
       ...adviceForPins,
-      ...adviceForHeld(report)
+      ...adviceForHeld(report),
+      ...adviceForCount(report)
     )
   const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
-  const advice = [
-    ...adviceForGarbage(report),
-    'If a collection frees too little, free up disk space or enlarge the disk',
-    ...adviceForPins,
-    ...adviceForHeld(report),
-    adviceForOtherDisk
-  ]
+  const advice = [...adviceForGarbage(report), adviceForDisk, ...adviceForPins, ...adviceForHeld(report), adviceForOtherDisk]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 
-const adviceForOtherDisk = 'If its blocks are on another disk than $IPFS_PATH, set flotilla.check_kubo_disk to false, and restart the peer'
+const adviceForDisk = 'If a collection frees too little, free up disk space or enlarge the disk'
+const adviceForOtherDisk =
+  'If its blocks are on another disk, which the peer cannot see, set flotilla.check_kubo_disk to false, and restart the peer'
 /** A new peer alone frees nothing: no copy leaves a member without a balance. */
 const adviceForPins = [
   'Or remove pins, or move copies to members with room, or to a new one, by "flotilla peers balance", and then collect again',
@@ -49,12 +47,13 @@ const adviceForPins = [
 ]
 
 export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
-  const { maxBytes, totalBytes } = report
+  const { maxBytes, totalBytes = maxBytes ?? 0 } = report
   if (!freeBytes || maxBytes === undefined || freeBytes >= freeBytesAt('nearly full', { maxBytes, totalBytes })) return []
   const details = ofPeer(id, 'later', { free_bytes: freeBytes, max_bytes: maxBytes })
+  if (report.scarcity?.hasWriteFailed) return failedWrite('kubo-nearly-full', details, name, report)
+  const percent = Math.floor((100 * freeBytes) / totalBytes)
   if (report.scarcity !== undefined) {
     const { resource, isEstimate } = report.scarcity
-    const percent = Math.floor((100 * freeBytes) / (totalBytes ?? maxBytes))
     const left = `${isEstimate ? 'an estimated ' : ''}${percent} % of its ${resource === 'inodes' ? 'inodes' : 'space'} are free`
     return detected(
       'kubo-nearly-full',
@@ -63,17 +62,40 @@ export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
       ...adviceForSmallFiles(report)
     )
   }
-  const what = `${name}: its Kubo will be full soon, ${Math.floor((100 * freeBytes) / maxBytes)} % of Datastore.StorageMax are free`
+  const isDiskSmaller = totalBytes < maxBytes
+  const what = `${name}: its Kubo will be full soon, ${percent} % of ${isDiskSmaller ? 'its space on the disk' : 'Datastore.StorageMax'} are free`
   return detected(
     'kubo-nearly-full',
     details,
     what,
     ...adviceForGarbage(report),
-    adviceForLimit(report),
+    isDiskSmaller ? adviceForDisk : adviceForLimit(report),
     ...adviceForPins,
     ...adviceForHeld(report),
+    ...(isDiskSmaller ? [] : adviceForCount(report)),
     whereMovesStop({ freeBytes, maxBytes, totalBytes })
   )
+}
+
+function failedWrite(code: ProblemCode, details: ReturnType<typeof ofPeer>, name: string, report: Report): DetectedProblem {
+  return detected(
+    code,
+    details,
+    `${name}: its Kubo has about as much as when a write failed for lack of space, although the disk of $IPFS_PATH had free bytes`,
+    'Run "df" and "df -i" on the folder of its blocks: they may be on another disk, or have used up the inodes or a quota',
+    ...adviceForGarbage(report),
+    adviceForDisk,
+    ...adviceForPins,
+    ...adviceForHeld(report),
+    'This ends once Kubo has stored more than before, or the peer is restarted'
+  )
+}
+
+function adviceForCount({ isSizeUnchecked, repoBytes = 0 }: Report): readonly string[] {
+  if (!isSizeUnchecked) return []
+  return [
+    `If "du" shows much less than ${formatSize(repoBytes)} in its folder, Kubo counts too much: stop it, delete blocks/diskUsage.cache, and start it again`
+  ]
 }
 
 /** Kubo cannot tell how much of its content is garbage, and removing pins frees nothing without a collection. */

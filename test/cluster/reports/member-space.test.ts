@@ -26,9 +26,12 @@ test('uploads stop at 1 % of the limit or 1 GiB, moves before that, and the warn
   assert.equal(freeBytesAt('full', { maxBytes: 1_000 * gib }), gib)
 })
 
-test('an empty Kubo whose limit is far above its disk is not nearly full', () => {
-  assert.equal(hasReached('nearly full', { freeBytes: 100 * gib, totalBytes: 100 * gib, maxBytes: 10_000 * gib }), false)
-  assert.equal(hasReached('nearly full', { freeBytes: 9 * gib, totalBytes: 100 * gib, maxBytes: 10_000 * gib }), true)
+test('the warning comes at a tenth of the disk, however far the limit is above it', () => {
+  for (const totalBytes of [2 * gib, 5 * gib, 100 * gib, 1e15])
+    for (const maxBytes of [totalBytes, 3 * totalBytes, 2 ** 64]) {
+      const isNearlyFullAt = (share: number) => hasReached('nearly full', { freeBytes: share * totalBytes, totalBytes, maxBytes })
+      assert.deepEqual([isNearlyFullAt(0.101), isNearlyFullAt(0.099)], [false, true], `limit ${maxBytes}, total ${totalBytes}`)
+    }
 })
 
 test('unknown free space reaches no threshold, and is no room', () => {

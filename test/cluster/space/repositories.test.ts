@@ -53,7 +53,8 @@ function cluster(
     const collection = { collect }
     const kubo = { size: size ?? (async () => ({ repoBytes: BigInt(index + 1), maxBytes: noLimit, objects: 2n })) }
     const runs = new GcSessions({ collection, clock: systemClock, tasks })
-    const repositories = new Repositories({ rpc, kubo, collection, runs, clock, members: () => ids.slice(0, kubos.length) })
+    const disk = { corrected: (bytes: number) => bytes }
+    const repositories = new Repositories({ rpc, kubo, disk, collection, runs, clock, members: () => ids.slice(0, kubos.length) })
     repositories.start()
     return repositories
   })
