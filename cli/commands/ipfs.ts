@@ -8,7 +8,7 @@ import { command, group } from '../command.ts'
 import { canAsk, confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
 import { parseValidity } from '../option-values.ts'
-import { Failed, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
+import { Failed, noteLine, ProgressLine, printJson, printLine, printLines } from '../output.ts'
 import { describeGcPauses } from './health/gc-pauses.ts'
 
 const pauseCommand = command({
@@ -31,15 +31,23 @@ const pauseCommand = command({
 
 const resumeCommand = command({
   command: 'resume',
-  describe: 'Lift the pauses of automatic garbage collections',
-  builder: parser => parser.epilogue('It also lifts the pauses that the cluster keeps by itself. "flotilla status" lists them.'),
-  async handler(options) {
+  describe: 'Lift the pause that "flotilla ipfs gc pause" has set',
+  builder: parser =>
+    parser
+      .option('all', { type: 'boolean', default: false, describe: 'Also lift the pauses that the cluster has begun by itself' })
+      .epilogue('Those pauses protect blocks without a pin, such as the uploads of the last hour. "flotilla status" lists them.'),
+  async handler({ all, ...options }) {
     await using client = connect(options)
-    const { gcPauses = [] } = await client.overview()
-    await client.resumeAutoGc()
-    if (options.json) printJson({ paused: false })
-    else if (gcPauses.length === 0) printLine('Automatic garbage collections were not paused.')
-    else for (const { reason } of gcPauses) printLine(`Lifted the pause that began because ${reason}.`)
+    const { gcPauses: before = [] } = await client.overview()
+    await client.resumeAutoGc(all ? { all } : {})
+    const overview = await client.overview()
+    const { gcPauses: left = [] } = overview
+    if (options.json) return printJson({ paused: left.length > 0 })
+    if (before.length + left.length === 0) printLine('Automatic garbage collections were not paused.')
+    for (const { reason } of before)
+      if (!left.some(pause => pause.reason === reason)) printLine(`Lifted the pause that began because ${reason}.`)
+    printLines(describeGcPauses(overview))
+    if (left.length > 0 && !all) printLine('To give up the blocks that this protects, run "flotilla ipfs gc resume --all".')
   }
 })
 

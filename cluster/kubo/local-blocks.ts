@@ -14,6 +14,8 @@ import { KuboError, type Transport } from './transport.ts'
 interface WalkOptions extends Abortable {
   /** A block that Kubo has, and cannot decode, is an error. Otherwise it has no links. */
   readonly isStrict?: boolean
+  /** Called for each block whose links Kubo has failed to read, mostly because it lacks the block. */
+  readonly onGap?: ((cid: Cid) => void) | undefined
 }
 
 const cidText = z.string().transform(parseCid)
@@ -105,13 +107,15 @@ export class LocalBlocks {
   }
 
   /** As {@link links}. `isFile`: they have no names, like those from a UnixFS file to its chunks. */
-  async node(cid: Cid, { isStrict = false, signal }: WalkOptions): Promise<{ readonly links: readonly Cid[]; readonly isFile: boolean }> {
+  async node(cid: Cid, options: WalkOptions): Promise<{ readonly links: readonly Cid[]; readonly isFile: boolean }> {
+    const { isStrict = false, onGap, signal } = options
     try {
       const node = await this.#transport.json(`dag/get?arg=${cid}&offline=true`, z.unknown(), { signal })
       return { links: linksIn(node), isFile: schemas.file.safeParse(node).success }
     } catch (error) {
-      if (isAbsent(error) || (!isStrict && error instanceof KuboError && error.hasCommandFailed)) return { links: [], isFile: false }
-      throw error
+      if (!isAbsent(error) && (isStrict || !(error instanceof KuboError && error.hasCommandFailed))) throw error
+      onGap?.(cid)
+      return { links: [], isFile: false }
     }
   }
 

@@ -47,8 +47,13 @@ export interface Retention {
   readonly keptBlocks: number
   /** The search for pins without a complete copy begins. */
   onSearch(): void
-  /** It has found one that is not whole here either. */
-  onIncomplete(pin: Pin, status: PinStatus, options: Abortable): Promise<void>
+  /**
+   * It has found one that is not whole here either.
+   * @param options.doubt says that Kubo cannot read the blocks, so that it is unknown which belong to the pin
+   */
+  onIncomplete(pin: Pin, status: PinStatus, options: { readonly doubt?: Error } & Abortable): Promise<void>
+  /** It has found one that is whole here, but Kubo fails to pin. */
+  onWhole(pin: Pin, options: Abortable): Promise<void>
   /** Does the long part of the work, while no call is held back. */
   prepare(options: Abortable): Promise<void>
   /** Kubo stores and unpins nothing any more. */
@@ -95,6 +100,8 @@ const unpinsPollMs = 100
 export class GarbageCollector {
   readonly #parts: GarbageCollectorParts
   readonly #listeners = new Listeners<[EndedCollection]>()
+  /** The collections in which Kubo has failed to pin whole content. They wait for no further pin, because each could take a minute. */
+  readonly #failedToPin = new WeakSet<Retention>()
 
   constructor(parts: GarbageCollectorParts) {
     this.#parts = parts
@@ -104,8 +111,8 @@ export class GarbageCollector {
    * Like `Kubo.collect`, but first keeps what pins wait for. Whatever is agreed before the call is taken into account.
    * If it has to begin before the unpins of that time are done, its last item is an error that counts them.
    *
-   * @throws ClusterError `refused` if parts of a pin are here that is whole nowhere, or as `GcGuard` says; `no_leader` and others if
-   * it cannot be found out what is agreed
+   * @throws ClusterError `refused` if parts of a lost pin are here that no retention keeps, or as `GcGuard` says; `no_leader` and others
+   * if it cannot be found out what is agreed
    */
   async *collect(options: GcOptions = {}): AsyncIterable<Omit<Collected, 'peer'>> {
     const { guard, spareBlock, informer, tracker, clock, readBarrier, suspendAutomatic } = this.#parts
@@ -245,51 +252,72 @@ export class GarbageCollector {
     }
   }
 
-  /** Pins the content of a pin that no holder has, if all of it is here. */
+  /** Pins the content of a pin that no holder has, if all of it is here. A retention keeps the blocks of any other such pin. */
   async #keep(status: PinStatus, { retention, signal }: KeepOptions): Promise<void> {
     const { cid } = status
-    const { kubo, tracker, pinset, isOurs, isLostCopy, isUndecodable } = this.#parts
+    const { kubo, pinset, isLostCopy, isUndecodable } = this.#parts
     const pin = await pinset.get(cid)
     if (pin === undefined || pin.type === 'meta-pin' || (await covers(kubo, pin, { signal }))) return
     const damage = await kubo.missing(pin, { signal })
-    if (damage?.code === 'unreadable') {
-      // Any customer can pin the CID of such a block, which must not stop the collections of all.
-      if (!(await isLostCopy(cid)) && (await isUndecodable(pin, { damage: damage.text, signal }))) return
+    if (damage === null) return await this.#keepWhole(pin, status, { retention, signal })
+    const isLost = await isLostCopy(cid)
+    // Any customer can pin the CID of a block that cannot be decoded, which must not stop the collections of all.
+    if (damage.code === 'unreadable' && (isLost || !(await isUndecodable(pin, { damage: damage.text, signal })))) {
       // All of it may be here, and readable again later.
-      throw refused(
-        `nothing was collected: ${cid} is whole on no peer, and may be here (${damage.text}). Once it is whole again, or unpinned, garbage can be collected`
-      )
+      const doubt = wholeNowhere(cid, `may be here (${damage.text})`)
+      if (retention === undefined) throw doubt
+      return await retention.onIncomplete(pin, status, { doubt, signal })
     }
-    if (damage !== null) {
-      // Without its root nothing of it is here.
-      if (!(await isLostCopy(cid)) || (await kubo.missing({ cid, mode: 'direct' }, { signal })) !== null)
-        return await retention?.onIncomplete(pin, status, { signal })
-      throw refused(
-        `nothing was collected: ${cid} is whole on no peer, and parts of it are here. Once it is whole again, or unpinned, garbage can be collected`
-      )
-    }
-    const reason = () => new ClusterError({ code: 'timeout' }, `nothing was collected: Kubo has ${cid}, but did not pin it in time`)
-    using limit = new AbortScope([signal], { ms: pinMs, reason })
-    await (isOurs(pin) ? this.#untilPinned(pin, limit) : tracker.keep(pin, limit))
+    if (retention !== undefined) return await retention.onIncomplete(pin, status, { signal })
+    // Without its root nothing of it is here.
+    if (isLost && (await kubo.missing({ cid, mode: 'direct' }, { signal })) === null) throw wholeNowhere(cid, 'parts of it are here')
   }
 
-  /** Waits for the tracker, which prioritises a pin that has a waiter. */
-  async #untilPinned(pin: Pin, { signal }: Abortable): Promise<void> {
-    const { tracker } = this.#parts
+  async #keepWhole(pin: Pin, status: PinStatus, { retention, signal }: KeepOptions): Promise<void> {
+    const { tracker, isOurs } = this.#parts
+    if (retention !== undefined && this.#failedToPin.has(retention)) return await retention.onWhole(pin, { signal })
+    const reason = () => new ClusterError({ code: 'timeout' }, `nothing was collected: Kubo has ${pin.cid}, but did not pin it in time`)
+    using limit = new AbortScope([signal], { ms: pinMs, reason })
+    try {
+      if (!isOurs(pin)) return await tracker.keep(pin, limit)
+      if (await this.#untilPinned(pin, limit)) return
+    } catch (error) {
+      if (retention === undefined || signal?.aborted || !(error instanceof ClusterError)) throw error
+      this.#failedToPin.add(retention)
+    }
+    await this.#keep(status, { retention, signal })
+  }
+
+  /**
+   * Waits for the tracker, which prioritises a pin that has a waiter.
+   * @returns false if the tracker no longer has that task, because the pin was removed, has moved, or has another mode
+   */
+  async #untilPinned(pin: Pin, { signal }: Abortable): Promise<boolean> {
+    const { tracker, pinset, isOurs } = this.#parts
     let changed = Promise.withResolvers<void>()
     const wake = () => changed.resolve()
     using _waiting = tracker.prioritize(pin.cid, wake, { wantsProgress: false })
+    using _changes = pinset.onChange(changes => changes.some(({ cid }) => cid === pin.cid) && wake())
     signal?.addEventListener('abort', wake)
     try {
       // It may have failed or been cancelled before its blocks came.
       await tracker.recover({ cid: pin.cid })
       while (!(await tracker.hasPin(pin, { signal }))) {
+        const latest = await pinset.get(pin.cid)
+        if (latest?.mode !== pin.mode || !isOurs(latest)) return false
         await changed.promise
         signal?.throwIfAborted()
         changed = Promise.withResolvers<void>()
       }
+      return true
     } finally {
       signal?.removeEventListener('abort', wake)
     }
   }
+}
+
+function wholeNowhere(cid: Cid, what: string): ClusterError {
+  return refused(
+    `nothing was collected: ${cid} is whole on no peer, and ${what}. Once it is whole again, or unpinned, garbage can be collected`
+  )
 }

@@ -34,6 +34,8 @@ export interface GcTimeouts {
   readonly fetchesMs: number
   /** What happens to work that lasts longer. Each level includes the one before. Default: the collection is skipped. */
   readonly overrides?: 'fetches' | 'uploads of customers' | undefined
+  /** The collection keeps the parts of unfinished copies, so a part is in its way only while blocks arrive. */
+  readonly keepsParts?: boolean | undefined
 }
 
 /** Time for small pins and uploads to end. */
@@ -112,27 +114,26 @@ export class GcGuard {
   }
 
   /** A quick check, for before the walk through all pins. */
-  async requireNoLongFetch({ fetchesMs, overrides }: GcTimeouts): Promise<void> {
-    if (overrides !== undefined) return
-    const part = await this.#parts.tracker.partial.findSpared()
-    if (part !== undefined && part.fetchedMs >= Math.max(longFetchMs, fetchesMs)) throw this.#unfinished(part)
+  async requireNoLongFetch(timeouts: GcTimeouts): Promise<void> {
+    const part = await this.#partInTheWay(timeouts)
+    if (part !== undefined && part.fetchedMs >= Math.max(longFetchMs, timeouts.fetchesMs)) throw this.#unfinished(part)
   }
 
   /** No pin starts until the result is disposed. Do that once Kubo has the request for the collection. */
-  async admit({ fetchesMs, overrides, signal }: GcTimeouts & Abortable): Promise<Disposable> {
+  async admit({ signal, ...timeouts }: GcTimeouts & Abortable): Promise<Disposable> {
     const { tracker, clock } = this.#parts
     using held = new DisposableStack()
     const hold = held.adopt({ sinceMs: clock.monotonicMs() }, ended => void this.#holds.delete(ended))
     this.#holds.add(hold)
     held.use(await tracker.holdQueue({ signal }))
-    if (overrides === undefined) await this.#awaitFetches(clock.monotonicMs() + fetchesMs - drainMs, { signal })
+    await this.#awaitFetches(timeouts, { signal })
     const endMs = clock.monotonicMs() + drainMs
     const first = await this.#otherUsers({ signal })
     for (let users = first; ; users = await this.#otherUsers({ signal })) {
       const isLast = clock.monotonicMs() >= endMs
       // A busy Kubo always has some upload, so in the end only one counts that has lasted all this time.
       const lasting = isLast ? users.filter(({ id }) => first.some(user => user.id === id)) : users
-      const obstacle = await this.#obstacle(lasting, { overrides })
+      const obstacle = await this.#obstacle(lasting, timeouts)
       if (obstacle === undefined) break
       if (isLast) throw obstacle
       await clock.sleep(pollMs, { signal })
@@ -145,10 +146,11 @@ export class GcGuard {
     return this.#parts.leases.running.find(({ kind }) => kinds.includes(kind))?.kind
   }
 
-  async #awaitFetches(untilMs: number, options: Abortable): Promise<void> {
-    const { tracker, clock } = this.#parts
+  async #awaitFetches(timeouts: GcTimeouts, options: Abortable): Promise<void> {
+    const { clock } = this.#parts
+    const untilMs = clock.monotonicMs() + timeouts.fetchesMs - drainMs
     while (clock.monotonicMs() < untilMs) {
-      const part = await tracker.partial.findSpared()
+      const part = await this.#partInTheWay(timeouts)
       if (part === undefined || !this.#isFetching(part)) return
       await clock.sleep(pollMs, options)
     }
@@ -163,15 +165,21 @@ export class GcGuard {
     return users.filter(({ args }) => !args.some(arg => tracked.has(arg)))
   }
 
-  async #obstacle([user]: readonly LockUser[], { overrides }: Pick<GcTimeouts, 'overrides'>): Promise<ClusterError | undefined> {
-    const { tracker, isReceiving } = this.#parts
-    const part = overrides === undefined ? await tracker.partial.findSpared() : undefined
+  async #obstacle([user]: readonly LockUser[], timeouts: GcTimeouts): Promise<ClusterError | undefined> {
+    const { isReceiving } = this.#parts
+    const part = await this.#partInTheWay(timeouts)
     if (part !== undefined) return this.#unfinished(part)
     if (user !== undefined)
       return skipped(`its Kubo is running "${user.command}", and all pins would wait for that. Collect again afterwards`)
     // The member that has the upload has all its blocks too.
-    if (overrides === 'uploads of customers') return undefined
+    if (timeouts.overrides === 'uploads of customers') return undefined
     return isReceiving() ? skipped('its Kubo is receiving the copy of an upload. Collect again afterwards') : undefined
+  }
+
+  async #partInTheWay({ overrides, keepsParts }: GcTimeouts): Promise<PartialCopy | undefined> {
+    if (overrides !== undefined) return undefined
+    for await (const part of this.#parts.tracker.partial.spared()) if (!keepsParts || this.#isFetching(part)) return part
+    return undefined
   }
 
   #isFetching({ lastBlock }: PartialCopy): boolean {

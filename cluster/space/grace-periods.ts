@@ -68,7 +68,7 @@ export class GracePeriods {
   /** Stored roots that have got a pin since, by their CIDs in version 1. */
   readonly #pinned = new Map<Cid, Cid>()
   readonly #storedUntilMs = new Map<Cause, number>()
-  readonly #wanted = new Listeners()
+  readonly #wanted = new Listeners<[root: Cid]>()
   #mfsChangedAt = Number.NEGATIVE_INFINITY
   #provisionalAtStart: number | undefined
   #unpins = 0
@@ -164,7 +164,7 @@ export class GracePeriods {
   }
 
   /** Calls `listener` when a removed copy gets a pin again. */
-  onWanted(listener: () => void): Disposable {
+  onWanted(listener: (root: Cid) => void): Disposable {
     return this.#wanted.add(listener)
   }
 
@@ -192,7 +192,7 @@ export class GracePeriods {
     const removed = this.#tables.removed.get(root) ?? this.#tables['removed by a customer'].get(root)
     if (removed === undefined || !isNew) return
     this.#add(removed)
-    this.#wanted.notify()
+    this.#wanted.notify(root)
   }
 
   #onRemoval(pin: Pin): void {

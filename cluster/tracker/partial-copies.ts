@@ -96,13 +96,7 @@ export class PartialCopies {
     return copy !== undefined && Math.abs(clock.wallMs() - copy.lastBlock) < Math.min(graceMsMax(), copy.fetchedMs / 2)
   }
 
-  /** A part that no garbage collection may take now. */
-  async findSpared(): Promise<PartialCopy | undefined> {
-    for await (const copy of this.spared()) return copy
-    return undefined
-  }
-
-  /** All such parts. */
+  /** The parts that no garbage collection may take now. */
   async *spared(): AsyncIterable<PartialCopy> {
     await this.#load()
     for (const copy of this.all) if (this.#isInTime(copy) && (await this.#parts.isUnfinished(copy.cid))) yield copy

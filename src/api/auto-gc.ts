@@ -11,6 +11,11 @@ export interface GcPauseOptions {
   readonly reason?: string | undefined
 }
 
+export interface GcResumeOptions {
+  /** Also lifts the pauses that the cluster has begun by itself, and so gives up the blocks that they protect. A later cause pauses again. */
+  readonly all?: boolean | undefined
+}
+
 export interface AutoGcApi {
   /**
    * Pauses the automatic garbage collections of all members, and stops those that run. It replaces an earlier pause of an operator.
@@ -19,10 +24,10 @@ export interface AutoGcApi {
   pauseAutoGc(options?: GcPauseOptions & Signed): Promise<void>
 
   /**
-   * Lifts all pauses that have begun, also those that the cluster keeps by itself. A later cause pauses the collections again.
+   * Lifts the pause that {@link pauseAutoGc} has set.
    * @throws ClusterError `older_peers`, `no_leader`, `not_ready`
    */
-  resumeAutoGc(options?: Signed): Promise<void>
+  resumeAutoGc(options?: GcResumeOptions & Signed): Promise<void>
 }
 
 const errors = { 409: 'a member runs a version that does not support it' }
@@ -41,9 +46,10 @@ export const autoGcCalls: Declarations<AutoGcApi> = {
   },
   resumeAutoGc: {
     route: 'DELETE /ipfs/gc/pause',
-    doc: doc('lifts the pauses of automatic garbage collections', { errors }),
+    doc: doc("lifts an operator's pause of automatic garbage collections", { errors }),
     right: 'administer',
     customers: 'refused',
-    isSigned: true
+    isSigned: true,
+    options: { all: param.flag('all', doc('`true`: also lifts the pauses that the cluster has begun by itself', { absent: '`false`' })) }
   }
 }

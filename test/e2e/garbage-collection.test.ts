@@ -119,3 +119,37 @@ test('a Kubo collects on a disk without a free byte, and says what to do if it c
   await rm(join(disk, 'log'))
   assert.deepEqual(errorsOf(await collectAtFirst(world)), [])
 })
+
+// Evidence for: Automatic garbage collection
+test('a partial pin that has not failed keeps only its own blocks on a full member, also below the nodes of another', async () => {
+  await using world = await KuboWorld.open({
+    peers: 2,
+    variables: { CLUSTER_DISK_METRICTTL: '1s' },
+    ownVariables: number => (number === 0 ? { CLUSTER_FLOTILLA_AUTOGC: 'true' } : {}),
+    configure: (config, number) => {
+      if (number === 0) config.Datastore = { ...config.Datastore, StorageMax: '20MiB' }
+    }
+  })
+  const store = async (number: number, path: string, content: string | Buffer<ArrayBuffer>): Promise<Cid> => {
+    const form = new FormData()
+    form.append('file', new Blob([content]))
+    return /\b(Qm|baf)\w{40,}/.exec((await world.kubo(number).call(path, form)).text)?.[0] as Cid
+  }
+  const nodeOf = (...links: Cid[]): Promise<Cid> => store(1, 'dag/put', JSON.stringify(links.map(cid => ({ '/': cid }))))
+  const needed = await store(0, 'add?pin=false&progress=false&chunker=size-10000', randomBytes(50_000))
+  const absent = await store(0, 'add?only-hash=true&progress=false', randomBytes(100))
+  const root = await nodeOf(await nodeOf(needed), absent)
+  const { client } = world.peer(0)
+  await client.pin(root, { replicationMin: 1, replicationMax: 1, userAllocations: [await world.idOf(1)] })
+
+  const garbage = await upload(world, `replication=1&user-allocations=${await world.idOf(0)}`, 19 * mib + 100_000)
+  await client.unpin(garbage)
+
+  await until('the garbage is gone', async () => !(await has(world, garbage)), 120_000)
+  await until(
+    'the collection is over',
+    async () => (await fetch(`http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}/health/ready`)).ok
+  )
+  assert.equal((await world.kubo(0).call(`dag/stat?arg=${needed}&offline=true&progress=false`)).status, 200)
+  assert.equal((await client.status(root)).peers.get(await world.idOf(1))?.attemptCount, 0)
+})

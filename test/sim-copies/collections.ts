@@ -17,7 +17,10 @@ const hindrances = [
   'dead pins of a customer',
   'a trickling pin of a customer',
   'a dead pin of the operator',
-  'a stream of versions'
+  'a stream of versions',
+  'a dead pin of a stopped member',
+  'a partial pin',
+  'a partial pin of a stopped member'
 ] as const
 
 /** The sites take a few percent of this, so a member stays as full as it begins. */
@@ -104,8 +107,21 @@ async function requireFreeing(world: World, random: Random, { operator, customer
   kubo.change(() => Object.assign(kubo, { storageMaxBytes: 700_000, ballastBytes: 0.91 * 700_000 - 1_000 * kubo.blocks.size }))
   // Other garbage may go first, and must not end the shortage.
   using _full = clock.every(500, () => (kubo.ballastBytes += Math.max(0, 0.91 * kubo.storageMaxBytes - kubo.repoBytes)))
-  const isFreed = () => blocksOf(garbage).every(block => !kubo.canRead(block))
+  const shared = hindrance.startsWith('a partial pin') ? garbage.links.slice(0, 2) : []
+  const isFreed = () => blocksOf(garbage).every(block => shared.includes(block) || !kubo.canRead(block))
   const site = new Site({ world, owner: operator, random: random.fork() }, 'stream')
+  const [holder, other] = members.filter(one => one !== member) as [Member, Member] // there are at least three
+  const pinAtHolder = async (root: Block): Promise<void> => {
+    await operator.pin(root, { userAllocations: [holder.id] })
+    if (hindrance.endsWith('stopped member')) await holder.stop()
+  }
+  const pinPartial = async (): Promise<void> => {
+    // Only another member knows the way from the root to the shared blocks, and no Kubo has the last block.
+    const folder = newBlock('partial-folder', shared)
+    const root = newBlock('partial', [folder, newBlock('absent')])
+    await operator.upload([root, folder], other)
+    await pinAtHolder(root)
+  }
   const hinder = {
     'uploads of a customer': (number: number) => customer.upload([newBlock(`unpinned-${number}`)], member),
     'uploads of the operator': (number: number) => operator.upload([newBlock(`unpinned-${number}`)], member),
@@ -115,7 +131,10 @@ async function requireFreeing(world: World, random: Random, { operator, customer
     },
     'dead pins of a customer': (number: number) => customer.pin(newBlock(`dead-${number}`)),
     'a dead pin of the operator': async (number: number) => number === 0 && operator.pin(newBlock('dead')),
-    'a stream of versions': () => site.change('pin and removal')
+    'a stream of versions': () => site.change('pin and removal'),
+    'a dead pin of a stopped member': async (number: number) => number === 0 && pinAtHolder(largeFile('dead')),
+    'a partial pin': async (number: number) => number === 0 && pinPartial(),
+    'a partial pin of a stopped member': async (number: number) => number === 0 && pinPartial()
   }[hindrance]
   await hinder(0)
   await operator.unpin(garbage)
@@ -125,6 +144,9 @@ async function requireFreeing(world: World, random: Random, { operator, customer
   world.spawn(hindering)
   if (!(await world.until(isFreed, limits)))
     world.fail('garbage is collected', `${member.id} is nearly full, and keeps garbage beside ${hindrance}`)
+  if (!shared.every(block => kubo.canRead(block)))
+    world.fail('an automatic collection takes nothing that a program counts on', `${member.id} has deleted blocks of ${hindrance}`)
+  if (holder.peer === null) await holder.start()
   world.count(`garbage freed beside ${hindrance}`)
 }
 

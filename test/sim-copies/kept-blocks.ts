@@ -25,13 +25,11 @@ interface AgreedPin {
   readonly isOfCustomer: boolean
   readonly agreedMs: number
   readonly countsOn: Map<Cid, Basis>
-  /** The peers that have failed to fetch it. */
-  readonly failed: Set<string>
   /** The blocks that each Kubo has got for it. One that a Kubo gets again after a collection is no progress. */
   readonly fetched: Set<`${string} ${Cid}`>
   isComplete: boolean
   lastBlockMs: number
-  /** The longest time without a new block that has ended after all its holders had failed. A new block cannot undo a collection. */
+  /** The longest time without a new block that has ended. A new block cannot undo a collection. */
   stalledMs: number
 }
 
@@ -76,12 +74,6 @@ export class KeptBlocks {
     }
   }
 
-  /** Lookups and local reads fail for every new pin, so they do not count. */
-  callFailed(peer: string, path: string): void {
-    if (path.startsWith('pin/ls') || path.includes('offline=true')) return
-    for (const [cid, { failed }] of this.#pins) if (path.includes(cid)) failed.add(peer)
-  }
-
   kuboChanged(kubo: ModelKubo, call: Call | null): void {
     const disk = this.#diskOf(kubo)
     const [before, after] = [disk.blocks, new Set(kubo.blocks.keys())]
@@ -116,7 +108,6 @@ export class KeptBlocks {
       isOfCustomer,
       agreedMs,
       countsOn,
-      failed: new Set(),
       fetched: new Set(),
       isComplete,
       lastBlockMs: agreedMs,
@@ -162,9 +153,8 @@ export class KeptBlocks {
     return this.#stalledMs(pin) < minuteMs - slackMs
   }
 
-  #stalledMs({ root, failed, stalledMs, lastBlockMs }: AgreedPin): number {
-    const haveAllFailed = this.#world.log.pins.get(root.cid)?.allocations.every(id => failed.has(id))
-    return Math.max(stalledMs, haveAllFailed ? this.#nowMs - lastBlockMs : 0)
+  #stalledMs({ stalledMs, lastBlockMs }: AgreedPin): number {
+    return Math.max(stalledMs, this.#nowMs - lastBlockMs)
   }
 
   /** A collection goes by the space at its start. */

@@ -610,7 +610,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'collects-the-old-version-of-an-arriving-pin',
     file: 'features/auto-gc/grace-retention',
-    line: '!hasArrived(pin)',
+    line: 'isInDoubt && !hasArrived(pin)',
     wrong: 'false',
     profile: 'collections'
   },
@@ -630,9 +630,16 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'keeps-blocks-for-a-dead-pin',
-    file: 'features/auto-gc/arriving-pins',
-    line: 'copies.every(hasFailed)',
-    wrong: 'false',
+    file: 'features/auto-gc/grace-retention',
+    line: 'arriving.idleMs(pin, status)',
+    wrong: '0',
+    profile: 'collections'
+  },
+  {
+    name: 'collects-below-the-nodes-of-other-members',
+    file: 'features/auto-gc/grace-retention',
+    line: 'await this.#needed.addBelowGaps(options)',
+    wrong: 'undefined',
     profile: 'collections'
   },
   {

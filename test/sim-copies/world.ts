@@ -148,7 +148,6 @@ export class World {
           this.note(`${name} > ${kubo.id} ${path}: ${outcome}`)
           if (archive) return
           this.invariants.kuboAnswered(kubo, path)
-          if (outcome !== 'ok') this.keptBlocks?.callFailed(name, path)
           if (/^(refs\?arg=\w+$|dag\/import)/.test(path) && outcome === 'ok')
             this.count(path.startsWith('refs') ? 'prefetched rounds' : 'imports of blocks')
           if (path.startsWith('repo/gc') && plan.ending === 'small disks') this.count('collections on small disks')

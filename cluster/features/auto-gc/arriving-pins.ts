@@ -1,6 +1,6 @@
-/** Tells which pins without a complete copy are still being copied, and since when. Times are Unix milliseconds. */
+/** Tells when a pin without a complete copy was agreed, and when it last made progress. Times are Unix milliseconds. */
 import { Recent } from '../../../src/runtime/recent.ts'
-import type { Cid, PeerStatus, Pin, PinStatus } from '../../../src/types.ts'
+import type { Cid, Pin, PinStatus } from '../../../src/types.ts'
 import type { PinChange } from '../../state/draft.ts'
 import { type Claim, hourMs } from './grace-rule.ts'
 
@@ -20,8 +20,8 @@ interface Unfinished {
   readonly owner: string | undefined
 }
 
-/** What this peer has seen of a pin whose holders have all failed. */
-interface Failing {
+/** What the collections of this peer have seen of a pin. */
+interface Progress {
   /** The most blocks that a holder has reported. A holder reports none between its attempts. */
   readonly nodes: number
   /** See `PartialCopy`. It outlasts attempts, but is reported only for long fetches. */
@@ -31,8 +31,6 @@ interface Failing {
 }
 
 const rememberedMax = 20_000
-/** A member that is short of space collects at least once a day. */
-const forgottenMs = 3 * 24 * hourMs
 const unfinished = { max: 2_000, ageMsMax: 30 * 24 * hourMs } as const
 /** Arrivals are known some seconds late, so without a limit a stream of short-lived pins would look like one that never ends. */
 const generationsMax = 16
@@ -40,13 +38,11 @@ const generationsMax = 16
 const lagMsMax = 300_000
 /** Allows for the clock of the peer that has dated a pin. */
 const clockSkewMs = 60_000
-/** A pin that has failed counts as stalled after this time without a new block. */
-const stalledMs = { withRoom: hourMs, nearlyFull: 60_000 } as const
 
 export class ArrivingPins {
   readonly #parts: ArrivingPinsParts
   readonly #agreedAt = new Recent<Cid, number>(rememberedMax)
-  readonly #failing = new Map<Cid, Failing>()
+  readonly #progress = new Map<Cid, Progress>()
   #fetchedMs = new Map<string, number>()
   #unfinished: Unfinished[] = []
 
@@ -60,7 +56,7 @@ export class ArrivingPins {
       if (after === undefined) {
         if (before !== undefined && !this.#parts.hasArrived(before)) this.#addUnfinished(before)
         this.#agreedAt.delete(cid)
-        this.#failing.delete(cid)
+        this.#progress.delete(cid)
       } else if (before === undefined) {
         const nowMs = this.#parts.nowMs()
         this.#agreedAt.set(cid, Math.min(nowMs, Math.max(after.timestamp, nowMs - lagMsMax)))
@@ -86,19 +82,33 @@ export class ArrivingPins {
     return earliest
   }
 
-  /** Call it before {@link hasStalled} is asked about the pins. */
+  /** Call it before {@link idleMs} is asked about the pins. */
   onSearch(): void {
-    const nowMs = this.#parts.nowMs()
-    for (const [cid, { checkedAt }] of this.#failing) if (nowMs - checkedAt > forgottenMs) this.#failing.delete(cid)
     this.#fetchedMs = new Map()
     for (const [cid, ms] of this.#parts.longFetches()) this.#fetchedMs.set(cid, (this.#fetchedMs.get(cid) ?? 0) + ms)
   }
 
-  /** Only failures are evidence. A holder that is down, or has the pin in its queue, may yet need the blocks. */
-  hasStalled(pin: Pin, { peers }: PinStatus, { isNearlyFull }: { readonly isNearlyFull: boolean }): boolean {
-    const copies = [...peers.values()].filter(({ status }) => status !== 'remote')
-    if (copies.length === 0 || !copies.every(hasFailed)) return false
-    return this.#parts.nowMs() - this.#lastBlockAt(pin, copies) >= (isNearlyFull ? stalledMs.nearlyFull : stalledMs.withRoom)
+  /** Forgets the pins that a complete search has not found. @param searchedAt when that search began */
+  forgetComplete(searchedAt: number): void {
+    for (const [cid, { checkedAt }] of this.#progress) if (checkedAt < searchedAt) this.#progress.delete(cid)
+  }
+
+  /**
+   * The time for which no holder has been seen to get further than any had before. Failures do not matter: a holder that is stopped or
+   * keeps being interrupted never fails. A status does not tell when the last block came, so the time begins when this peer first looks.
+   */
+  idleMs(pin: Pin, { peers }: PinStatus): number {
+    const known = this.#progress.get(pin.cid)
+    // Every attempt first counts the blocks that its holder has already, so only a higher figure than before is progress.
+    const nodes = Math.max(known?.nodes ?? 0, ...peers.values().map(({ progress }) => progress?.nodes ?? 0))
+    const fetchedMs = Math.max(known?.fetchedMs ?? 0, this.#fetchedMs.get(pin.cid) ?? 0)
+    const checkedAt = this.#parts.nowMs()
+    // So many pins are a backlog or a list of dead CIDs, which must not keep all garbage for ever.
+    if (known === undefined && this.#progress.size >= (nodes + fetchedMs === 0 ? 1 : 2) * rememberedMax)
+      return Math.max(0, checkedAt - this.agreedAt(pin))
+    const lastBlockAt = known?.nodes === nodes && known.fetchedMs === fetchedMs ? Math.min(known.lastBlockAt, checkedAt) : checkedAt
+    this.#progress.set(pin.cid, { nodes, fetchedMs, lastBlockAt, checkedAt })
+    return checkedAt - lastBlockAt
   }
 
   /** Beyond the bound, the shortest lifetimes go, because they add least to a claim. */
@@ -109,26 +119,4 @@ export class ArrivingPins {
     const lifetimeOf = ({ agreedAt, removedAt }: Unfinished): number => removedAt - agreedAt
     this.#unfinished = recent.sort((one, other) => lifetimeOf(other) - lifetimeOf(one)).slice(0, unfinished.max / 2)
   }
-
-  /**
-   * The latest time at which the last block may have come. A status does not tell, so the wait begins when this peer first sees the failure.
-   * Every attempt first counts the blocks that its holder has already, so only a higher figure than before is progress.
-   */
-  #lastBlockAt(pin: Pin, copies: readonly PeerStatus[]): number {
-    const known = this.#failing.get(pin.cid)
-    const nodes = Math.max(known?.nodes ?? 0, ...copies.map(({ progress }) => progress?.nodes ?? 0))
-    const fetchedMs = Math.max(known?.fetchedMs ?? 0, this.#fetchedMs.get(pin.cid) ?? 0)
-    // So many failures are a list of dead CIDs, which must not keep all garbage for ever.
-    if (known === undefined && nodes + fetchedMs === 0 && this.#failing.size >= rememberedMax) return this.agreedAt(pin)
-    const checkedAt = this.#parts.nowMs()
-    const lastBlockAt = known?.nodes === nodes && known.fetchedMs === fetchedMs ? known.lastBlockAt : checkedAt
-    if (known !== undefined || this.#failing.size < 2 * rememberedMax)
-      this.#failing.set(pin.cid, { nodes, fetchedMs, lastBlockAt, checkedAt })
-    return lastBlockAt
-  }
-}
-
-/** A failed pin is tried again and again, and has its failed attempts counted meanwhile. */
-function hasFailed({ status, attemptCount }: PeerStatus): boolean {
-  return status === 'pin_error' || ((status === 'pinning' || status === 'pin_queued') && attemptCount > 0)
 }

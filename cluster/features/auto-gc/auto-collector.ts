@@ -7,7 +7,7 @@ import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
 import type { Informer } from '../../reports/informer.ts'
-import { hasReached, roomUntil } from '../../reports/member-space.ts'
+import { roomUntil } from '../../reports/member-space.ts'
 import type { GarbageCollector } from '../../space/garbage-collector.ts'
 import type { GracePeriods } from '../../space/grace-periods.ts'
 import type { Tracker } from '../../tracker/tracker-api.ts'
@@ -15,6 +15,7 @@ import {
   attemptAfter,
   bytesToRelease,
   drainMsAfter,
+  fullnessOf,
   type GcAttempt,
   type GcClaim,
   type GcSituation,
@@ -23,6 +24,7 @@ import {
   overridesAfter
 } from './gc-decision.ts'
 import type { GraceRetention } from './grace-retention.ts'
+import type { Fullness } from './grace-rule.ts'
 import { type KeptLists, noSpace } from './kept-lists.ts'
 import type { PauseWatch } from './pause-watch.ts'
 import type { RemovedContent } from './removed-content.ts'
@@ -30,7 +32,7 @@ import type { RemovedContent } from './removed-content.ts'
 export interface AutoCollectorParts {
   readonly self: PeerId
   readonly collection: Pick<GarbageCollector, 'collect'>
-  readonly newRetention: (options: { readonly isNearlyFull: boolean; readonly removed: RemovedContent }) => GraceRetention
+  readonly newRetention: (options: { readonly fullness: Fullness; readonly removed: RemovedContent }) => GraceRetention
   readonly newRemovedContent: (options: { readonly releaseBytes: number }) => RemovedContent
   /** The copies so far that the trash has stopped keeping before their time, or at the end of a long hold. */
   readonly purgedCopies: () => number
@@ -40,6 +42,8 @@ export interface AutoCollectorParts {
   readonly informer: Pick<Informer, 'refresh' | 'reportSection'>
   readonly kubo: Pick<Kubo, 'unpins'>
   readonly tracker: Pick<Tracker, 'counts'>
+  /** See `GcSituation.promisedBytes`. */
+  readonly promisedBytes: () => number
   readonly isOn: () => boolean
   /** See `GcSituation.isWanted`. */
   readonly isWanted: () => boolean
@@ -123,11 +127,12 @@ export class AutoCollector {
   }
 
   #situation(): GcSituation {
-    const { informer, tracker, isWanted, clock } = this.#parts
+    const { informer, tracker, promisedBytes, isWanted, clock } = this.#parts
     const [now, before] = [this.#counts(), this.#countsBefore]
     return {
       nowMs: clock.monotonicMs(),
       space: informer.reportSection,
+      promisedBytes: promisedBytes(),
       last: this.#last,
       copies: tracker.counts().pinned,
       unpins: now.purges - before.purges + Math.max(0, now.moves - before.moves),
@@ -174,8 +179,8 @@ export class AutoCollector {
     const { nowMs: startMs, space: before } = situation
     const releaseBytes = bytesToRelease(situation)
     const removed = newRemovedContent({ releaseBytes })
-    const retention = newRetention({ isNearlyFull: hasReached('nearly full', before), removed })
-    const { blocks, failure } = await this.#collect(retention, abort)
+    const retention = newRetention({ fullness: fullnessOf(situation), removed })
+    const { blocks, failure } = await this.#collect({ retention, removed }, abort)
     const endMs = clock.monotonicMs()
     const tookMs = Math.round(endMs - startMs)
     const isInterrupted = abort.signal.reason === interrupted
@@ -189,8 +194,8 @@ export class AutoCollector {
       before,
       space: informer.reportSection,
       hasFailed,
-      hasKept: kept > removed.keptBlocks,
-      hasKeptRemoved: removed.keptBlocks > 0 || (hasFailed && situation.hasRemovals === true),
+      hasKept: retention.hasKeptForNow,
+      hasKeptRemoved: removed.hasKeptOthers || (hasFailed && situation.hasRemovals === true),
       hasReleased: releaseBytes > 0 && (!hasFailed || failure === noSpace.message),
       wasReleaseInVain: releaseBytes > 0 && hasFailed
     })
@@ -202,16 +207,20 @@ export class AutoCollector {
     log.info({ blocks, kept, tookMs, reason: failure }, hasFailed ? 'garbage not collected' : 'garbage collected')
   }
 
-  async #collect(retention: GraceRetention, abort: AbortScope): Promise<{ blocks: number; failure?: string }> {
+  async #collect(
+    { retention, removed }: { retention: GraceRetention; removed: RemovedContent },
+    abort: AbortScope
+  ): Promise<{ blocks: number; failure?: string }> {
     const { collection, pauses, informer, grace, clock } = this.#parts
     const { signal } = abort
     const drainMs = drainMsAfter(this.#last)
-    const timeouts = { uploadsMs: drainMs, fetchesMs: drainMs, overrides: overridesAfter(this.#last, informer.reportSection) }
+    const overrides = overridesAfter(this.#last, informer.reportSection)
+    const timeouts = { uploadsMs: drainMs, fetchesMs: drainMs, overrides, keepsParts: true }
     const stopIfPaused = (): void => {
-      if (pauses.isPaused({ isDue: true })) abort.abort(paused)
+      if (pauses.isPaused({ isDue: true }) || removed.hasReleasedMassRemoval) abort.abort(paused)
     }
     const giveWay = (): void => {
-      if (timeouts.overrides === undefined) abort.abort(interrupted)
+      if (overrides === undefined) abort.abort(interrupted)
     }
     using watching = new DisposableStack()
     watching.use(clock.every(poll.minMs, stopIfPaused))
@@ -219,7 +228,7 @@ export class AutoCollector {
       stopIfPaused()
       signal.throwIfAborted()
       if (!pauses.isInformed) throw refused('a member has come or gone, and the copies are being counted')
-      watching.use(grace.onWanted(giveWay))
+      watching.use(grace.onWanted(root => retention.keeps(root) || giveWay()))
     }
     const result: { blocks: number; failure?: string } = { blocks: 0 }
     try {

@@ -4,6 +4,7 @@ import type { FeatureHealth } from '../../health/feature-health.ts'
 import { autoGcOffSection } from '../../health/problems/space-problems.ts'
 import { holds } from '../../placement/allocator.ts'
 import { hasReached } from '../../reports/member-space.ts'
+import type { TrashRow } from '../../state/tables/trash.ts'
 import { hasMode } from '../../tracker/records.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
@@ -33,7 +34,7 @@ export function buildAutoGc(
   const arriving = new ArrivingPins(facts)
   const lists = new KeptLists({ store, batches: kubo.batches })
   const retentionParts = { ...facts, arriving, lists, pauses }
-  const removedParts = { ...facts, ...trashFactsOf(core), lists }
+  const removedParts = { ...facts, ...trashFactsOf(core), lists, isInMassRemoval: (row: TrashRow) => pauses.isInMassRemoval(row) }
   let purgedCopies = 0
   const setting = new AutoGcSwitch({ kubo, onChange: () => collector.wakeup.wake() }, settings)
   const collector: AutoCollector = new AutoCollector({
@@ -48,6 +49,7 @@ export function buildAutoGc(
     informer,
     kubo,
     tracker,
+    promisedBytes: () => tracker.spaceGuard.promisedBytes,
     isOn: () => setting.isOn,
     isWanted,
     claims: () => claimsOf(core),
@@ -80,14 +82,18 @@ function factsOf({
   pinset,
   ipfs,
   admission,
+  content,
   owners,
   monitor,
   health,
   peers
 }: Core): Omit<GraceRetentionParts, 'arriving' | 'lists' | 'pauses'> {
   return {
+    self,
     grace: admission.grace,
     blocks: ipfs.kubo.localBlocks,
+    kubos: content.kubos,
+    otherKubos: () => content.blocks.others().filter(peers.roster.isKuboUp),
     partial: ipfs.tracker.partial,
     async isPinned(cid) {
       const record = await ipfs.records.get(cid)

@@ -42,12 +42,15 @@ export function gcPausesOf({ peers, answering, reportOf }: HealthView, moment: M
 export function blockedCollection({ id, name }: PeerHealth, report: Report, moment: Moment): readonly DetectedProblem[] {
   const section = autoGcSection.of(report)
   if (section === undefined || !hasReached('nearly full', report)) return []
-  const [pause] = [...operatorPause(moment.decision, moment.nowMs), ...reportedPauses(report, moment)]
+  const [ofOperator] = operatorPause(moment.decision, moment.nowMs)
+  const pause = ofOperator ?? reportedPauses(report, moment)[0]
   const what = `${name}: its Kubo is running out of space`
   if (pause !== undefined) {
     const advice = [
       'If no content without a pin is needed any more, run "flotilla ipfs gc"',
-      'To lift the pause, run "flotilla ipfs gc resume"'
+      ofOperator
+        ? 'To lift the pause, run "flotilla ipfs gc resume"'
+        : 'To give up only the blocks that pauses protect, run "flotilla ipfs gc resume --all"'
     ]
     return [detected('auto-gc-blocked', ofPeer(id, 'act'), `${what}, and collects no garbage, because ${pause.reason}`, ...advice)]
   }

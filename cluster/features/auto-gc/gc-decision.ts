@@ -4,6 +4,7 @@ import type { PeerId } from '../../../src/types.ts'
 import { hasReached, type ReportedSpace, roomUntil } from '../../reports/member-space.ts'
 import type { GcTimeouts } from '../../space/gc-guard.ts'
 import { collectingMax } from '../../space/repositories.ts'
+import type { Fullness } from './grace-rule.ts'
 
 /** A member's last attempt to collect. */
 export interface GcAttempt {
@@ -28,6 +29,8 @@ export interface GcAttempt {
 export interface GcSituation {
   readonly nowMs: number
   readonly space: ReportedSpace
+  /** What running pins will take. It is not part of the free space. */
+  readonly promisedBytes?: number
   readonly last: GcAttempt | undefined
   /** The copies that its Kubo has. */
   readonly copies: number
@@ -86,14 +89,29 @@ export function isCollectionDue(situation: GcSituation): boolean {
 }
 
 /**
- * How much of the content of removed pins the next attempt gives up. That is nothing unless the member is about to refuse uploads: its
- * space is tight and still filling up, or has only the last room left. A member's first attempt takes the other garbage.
+ * How much of the content of removed pins the next attempt gives up. That is nothing unless the member is nearly full, or its space is
+ * tight and still filling up. A member's first attempt takes the other garbage.
  */
 export function bytesToRelease({ space, last, hasRemovals }: Pick<GcSituation, 'space' | 'last' | 'hasRemovals'>): number {
   if (last === undefined || !(last.hasRemovedContent || hasRemovals) || !isTight(space)) return 0
-  if (!hasReached('moves stop', space) && !hasFilledUp(last.space, space) && !last.wasReleaseInVain) return 0
+  if (!hasReached('nearly full', space) && !hasFilledUp(last.space, space) && !last.wasReleaseInVain) return 0
   const lackingBytes = freeShares.afterRelease * totalOf(space) - (space.freeBytes ?? 0)
   return Math.max(1, lackingBytes) * releaseFactor ** Math.min(last.releases ?? 0, releasesMax)
+}
+
+/**
+ * Whether the member has only the last room left, which a few uploads use up. What running pins will take does not count: a new version is
+ * promised its whole size at first, and must not cost itself the blocks that it shares with the old one.
+ */
+export function isOutOfRoom({ space, promisedBytes = 0 }: Pick<GcSituation, 'space' | 'promisedBytes'>): boolean {
+  return (roomUntil('moves stop', space) ?? 1) + promisedBytes <= 0
+}
+
+/** How full the next attempt takes the member to be. What pins only may need goes last, after an attempt that has kept it. */
+export function fullnessOf(situation: Pick<GcSituation, 'space' | 'promisedBytes' | 'last'>): Fullness {
+  const { space, last } = situation
+  const wasOutOfRoom = last !== undefined && hasReached('moves stop', last.space)
+  return { isNearlyFull: hasReached('nearly full', space), isOutOfRoom: wasOutOfRoom && isOutOfRoom(situation) }
 }
 
 /**
@@ -122,7 +140,7 @@ interface GcOutcome extends Pick<GcAttempt, 'endMs' | 'tookMs' | 'space' | 'wasR
   /** The space at its start. */
   readonly before: ReportedSpace
   readonly hasFailed: boolean
-  /** Whether it has kept blocks that have no pin. */
+  /** Whether it has kept blocks that may be garbage soon. */
   readonly hasKept?: boolean
   /** Whether it has kept the content of removed pins. That does not count for `hasKept`, because it stays for a day. */
   readonly hasKeptRemoved?: boolean

@@ -2,7 +2,7 @@
  * The rule that says which blocks without a pin are garbage. This is pure. Times are Unix milliseconds.
  *
  * Each entry has a grace period. A pin that is agreed before that period ends may link to its blocks, and nobody can tell until the pin
- * has a complete copy. So the entry stays beyond its period for as long as such a pin is being copied.
+ * has a complete copy. So the entry stays beyond its period while such a pin makes progress, and for {@link doubtMsOf} afterwards.
  */
 import type { Cause, GraceEntry } from '../../space/grace-periods.ts'
 
@@ -11,6 +11,12 @@ export interface Claim {
   readonly since: number
   /** The prefix of a customer. On a nearly full member, the claim covers only that customer's entries. */
   readonly owner?: string | undefined
+}
+
+export interface Fullness {
+  readonly isNearlyFull: boolean
+  /** The member is about to refuse uploads. See `isOutOfRoom` in `gc-decision.ts`. */
+  readonly isOutOfRoom: boolean
 }
 
 export interface GraceSituation {
@@ -23,6 +29,13 @@ export interface GraceSituation {
 export const hourMs = 3_600_000
 /** Time for a client to pin what it has just stored. */
 export const briefMs = 60_000
+const doubtMs = { withRoom: hourMs, nearlyFull: 60_000 } as const
+
+/** For how long after its last progress a pin without a complete copy keeps the blocks that it only may need. */
+export function doubtMsOf({ isNearlyFull, isOutOfRoom }: Fullness): number {
+  if (isOutOfRoom) return 0
+  return isNearlyFull ? doubtMs.nearlyFull : doubtMs.withRoom
+}
 
 export function graceMsOf(cause: Cause, isNearlyFull: boolean): number {
   if (cause === 'stored') return hourMs

@@ -25,16 +25,25 @@ const readsAtOnce = 8
 
 export class KeptBlocks {
   readonly #parts: KeptBlocksParts
+  readonly #onGap: ((cid: Cid) => void) | undefined
+  readonly #roots = newVisited()
   #unlisted = new Set<Cid>()
   #listed = 0
 
-  constructor(parts: KeptBlocksParts) {
+  /** @param options.onGap called for each node that a walk cannot enter */
+  constructor(parts: KeptBlocksParts, { onGap }: { readonly onGap?: (cid: Cid) => void } = {}) {
     this.#parts = parts
+    this.#onGap = onGap
   }
 
   /** About how many there are. */
   get count(): number {
     return this.#listed + this.#unlisted.size
+  }
+
+  /** Whether {@link addBelow} has walked this root. The earliest of very many are forgotten. */
+  hasWalked(root: Cid): boolean {
+    return this.#roots.get(blockCid(root)) === true
   }
 
   /** Keeps this one block. */
@@ -55,6 +64,7 @@ export class KeptBlocks {
       const linked = await Promise.all(waiting.splice(-readsAtOnce).map(cid => this.#enter(cid, visited, options)))
       for (const link of linked.flat()) waiting.push(link)
     }
+    this.#roots.set(blockCid(root), true)
   }
 
   /** Has Kubo pin the blocks that are in no list yet. */
@@ -79,10 +89,11 @@ export class KeptBlocks {
     visited.set(name, true)
     await this.add(name, options)
     if (isRaw(name) || (await isPinned(cid))) return []
-    const { links, isFile } = await blocks.node(name, options)
+    const walking = { onGap: this.#onGap, signal: options.signal }
+    const { links, isFile } = await blocks.node(name, walking)
     if (!isFile || links.every(isRaw)) return links
     // Each leaf would be a call that sends all its bytes. Kubo reads them by itself instead.
-    for await (const below of blocks.walk(name, options)) await this.add(below, options)
+    for await (const below of blocks.walk(name, walking)) await this.add(below, options)
     return []
   }
 }

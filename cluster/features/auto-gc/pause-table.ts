@@ -10,7 +10,7 @@ import { defineTable } from '../../state/tables/generic-table.ts'
 /** Times are Unix milliseconds. */
 const decision = z.object({
   pause: z.object({ since: z.number(), until: z.number().nullable(), reason: z.string() }).nullable(),
-  /** The pauses that have begun before are lifted. 0 if none ever was. */
+  /** The automatic pauses that have begun before are lifted. 0 if none ever was. */
   resumedAt: z.number()
 })
 export type OperatorDecision = z.infer<typeof decision>
@@ -40,9 +40,12 @@ export function pauseCalls({ rows, time, emit }: PauseCallsParts): AutoGcApi {
       await rows.change(pauseTable, pauseRow, before => ({ pause, resumedAt: before?.resumedAt ?? 0 }), { signal })
       emit('garbage collection', 'automatic garbage collections were paused', { author })
     },
-    async resumeAutoGc({ author, signal } = {}) {
-      await rows.change(pauseTable, pauseRow, () => ({ pause: null, resumedAt: time.latestMs() }), { signal })
-      emit('garbage collection', 'the pauses of automatic garbage collections were lifted', { author })
+    async resumeAutoGc({ all = false, author, signal } = {}) {
+      await rows.change(pauseTable, pauseRow, before => ({ pause: null, resumedAt: all ? time.latestMs() : (before?.resumedAt ?? 0) }), {
+        signal
+      })
+      const lifted = all ? 'all pauses of automatic garbage collections were' : "the operator's pause of automatic garbage collections was"
+      emit('garbage collection', `${lifted} lifted`, { author })
     }
   }
 }

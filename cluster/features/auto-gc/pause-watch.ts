@@ -1,12 +1,14 @@
 /** Gathers the facts from which the pauses of this member follow (`pauses.ts`). */
 import { hasReached } from '../../reports/member-space.ts'
 import { noteRows, recoveryPrefix } from '../../state/tables/notes.ts'
+import type { TrashRow } from '../../state/tables/trash.ts'
 import type { Core } from '../../wiring/core.ts'
-import { isContentAtRisk, massRemovalsSection } from '../trash/mass-removals.ts'
+import { covers, isContentAtRisk, massRemovalsSection, type Row } from '../trash/mass-removals.ts'
 import type { TrashFeature } from '../trash/trash-feature.ts'
-import { type Claim, mayStopCollections } from './grace-rule.ts'
+import { isOutOfRoom } from './gc-decision.ts'
+import { mayStopCollections } from './grace-rule.ts'
 import { pauseRow, pauseTable } from './pause-table.ts'
-import { automaticPausesOf, isInForce, massRemovalWaitMs, operatorPause, type Pause, type PauseFacts } from './pauses.ts'
+import { automaticPausesOf, isInForce, operatorPause, type Pause, type PauseFacts } from './pauses.ts'
 
 export interface PauseWatchParts
   extends Pick<Core, 'self' | 'clock' | 'state' | 'pinset' | 'monitor' | 'agreed' | 'ipfs' | 'peers' | 'health' | 'admission'> {
@@ -18,11 +20,12 @@ const longUploadMs = 5_000
 
 export class PauseWatch {
   readonly #parts: PauseWatchParts
-  /** For the authors of mass removals: since when each has kept this member from collecting, on the monotonic clock. */
-  readonly #waitingSinceMs = new Map<string | null, number>()
+  /** Since when mass removals have kept this member from collecting, on the monotonic clock. */
+  #waitingSinceMs: number | undefined
   #recoveredAt: number | undefined
   #automatic: readonly Pause[] = []
-  #claims: readonly Claim[] = []
+  /** Those whose content is at risk. */
+  #massRemovals: readonly Row[] = []
 
   constructor(parts: PauseWatchParts) {
     this.#parts = parts
@@ -33,9 +36,9 @@ export class PauseWatch {
     return this.#automatic
   }
 
-  /** The mass removals of customers that pause nothing because this member is nearly full, as of the last {@link isPaused}. */
-  get claims(): readonly Claim[] {
-    return this.#claims
+  /** Whether the row belongs to a mass removal that may have to be undone, as of the last {@link isPaused}. */
+  isInMassRemoval(row: TrashRow): boolean {
+    return this.#massRemovals.some(one => covers(one, row))
   }
 
   /** Whether this peer would know of a cause for a pause. After a start, and after a member has gone, that takes some seconds. */
@@ -66,12 +69,15 @@ export class PauseWatch {
   /** @param options.isDue a collection would begin, or go on, if there were no pause */
   isPaused({ isDue }: { readonly isDue: boolean }): boolean {
     const { self, pinset, peers, health, ipfs, admission } = this.#parts
-    const isNearlyFull = hasReached('nearly full', ipfs.informer.reportSection)
+    const space = ipfs.informer.reportSection
+    const isNearlyFull = hasReached('nearly full', space)
+    this.#massRemovals = this.#knownMassRemovals().filter(isContentAtRisk)
     const [nowMs, decision] = [peers.nowMs(), pinset.table(pauseTable).get(pauseRow)]
     const pauses = automaticPausesOf({
       self,
       problems: health.problems(),
-      massRemovals: this.#massRemovals({ isDue, isNearlyFull }),
+      fullness: { isNearlyFull, isOutOfRoom: isOutOfRoom({ space, promisedBytes: ipfs.tracker.spaceGuard.promisedBytes }) },
+      unlistedRemoval: this.#unlistedRemoval({ isDue }),
       unknownUploadAt: this.#unknownUploadAt(isNearlyFull),
       provisionalAt: isNearlyFull ? admission.grace.provisionalAtStart : undefined,
       recoveredAt: this.#recoveredAt
@@ -81,7 +87,7 @@ export class PauseWatch {
   }
 
   onCollected(): void {
-    this.#waitingSinceMs.clear()
+    this.#waitingSinceMs = undefined
   }
 
   #unknownUploadAt(isNearlyFull: boolean): number | undefined {
@@ -94,21 +100,20 @@ export class PauseWatch {
     return times.length === 0 ? undefined : Math.max(...times)
   }
 
-  #massRemovals({ isDue, isNearlyFull }: { readonly isDue: boolean; readonly isNearlyFull: boolean }): PauseFacts['massRemovals'] {
-    const { clock, pinset, monitor, peers, trash } = this.#parts
+  #knownMassRemovals(): readonly Row[] {
+    const { monitor, peers, trash } = this.#parts
     const own = trash.massRemovals()
     // A peer that catches up adopts the mass removals of the others only after it has unpinned their content.
     const reported = peers.roster.peers.flatMap(({ id, isAlive }) => (isAlive && massRemovalsSection.of(monitor.of(id)?.report)) || [])
-    const unknown = reported.filter(({ by, last }) => !own.some(one => one.by === by && one.last >= last))
-    const all = [...own, ...unknown].filter(isContentAtRisk)
-    const ownerOf = (by: string | null): string | undefined => (isNearlyFull && pinset.tokens.byName.get(by ?? '')?.prefix) || undefined
-    const atRisk = all.filter(({ by }) => ownerOf(by) === undefined)
-    this.#claims = all
-      .filter(({ by, last }) => ownerOf(by) !== undefined && !this.isLifted(last))
-      .map(({ by, since }) => ({ owner: ownerOf(by), since: Math.max(since, peers.nowMs() - massRemovalWaitMs) }))
-    const nowMs = clock.monotonicMs()
-    for (const author of this.#waitingSinceMs.keys()) if (!atRisk.some(({ by }) => by === author)) this.#waitingSinceMs.delete(author)
-    for (const { by } of atRisk) if (isDue && !this.#waitingSinceMs.has(by)) this.#waitingSinceMs.set(by, nowMs)
-    return atRisk.map(({ by, last }) => ({ last, waitedMs: nowMs - (this.#waitingSinceMs.get(by) ?? nowMs) }))
+    return [...own, ...reported.filter(({ by, last }) => !own.some(one => one.by === by && one.last >= last))]
+  }
+
+  /** The other mass removals pause nothing, because `removed-content.ts` finds their pins in the trash. */
+  #unlistedRemoval({ isDue }: { readonly isDue: boolean }): PauseFacts['unlistedRemoval'] {
+    const times = this.#massRemovals.flatMap(({ by, last }) => (by === null ? last : []))
+    const nowMs = this.#parts.clock.monotonicMs()
+    if (times.length === 0) this.#waitingSinceMs = undefined
+    else if (isDue) this.#waitingSinceMs ??= nowMs
+    return times.length === 0 ? undefined : { last: Math.max(...times), waitedMs: nowMs - (this.#waitingSinceMs ?? nowMs) }
   }
 }

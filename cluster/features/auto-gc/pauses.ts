@@ -4,7 +4,7 @@
  */
 import type { ProblemCode } from '../../../src/problem-codes.ts'
 import type { PeerId, Problem } from '../../../src/types.ts'
-import { briefMs, hourMs } from './grace-rule.ts'
+import { briefMs, doubtMsOf, type Fullness, hourMs } from './grace-rule.ts'
 import type { OperatorDecision } from './pause-table.ts'
 
 export interface Pause {
@@ -19,8 +19,9 @@ export interface Pause {
 export interface PauseFacts {
   readonly self: PeerId
   readonly problems: readonly Pick<Problem, 'code' | 'since' | 'peers'>[]
-  /** Those whose content is at risk. `waitedMs`: for how long its author has kept this member from a collection that was due. */
-  readonly massRemovals: readonly { readonly last: number; readonly waitedMs: number }[]
+  readonly fullness: Fullness
+  /** A mass removal whose pins are not in the trash. `waitedMs`: for how long such removals have held up a collection that was due. */
+  readonly unlistedRemoval: { readonly last: number; readonly waitedMs: number } | undefined
   /** When a call last stored blocks that the peer cannot list, or the present time while a long one runs. */
   readonly unknownUploadAt: number | undefined
   /** When a customer last stored blocks before this peer started. They get their minute even on a nearly full member. */
@@ -31,25 +32,33 @@ export interface PauseFacts {
 
 /** Time to find out which pins only the lost peers knew, and to pin them again. */
 const recoveryMs = 7 * 24 * hourMs
-/** One mass removal is reported for this long. An author who keeps making them is doing routine work. */
-export const massRemovalWaitMs = 24 * hourMs
+/** Mass removals that go on for longer are routine work. */
+const massRemovalWaitMs = 24 * hourMs
+/** Time to find the missing blocks of lost pins, without which a collection cannot tell the blocks below them from garbage. */
+const lostMs = 24 * hourMs
 /** A pause that was lifted further in the future than this was lifted by a wrong clock. */
 const clockSkewMs = 60_000
 
 const storedReason = 'an upload or a restore has stored blocks that it may pin later'
 
-/** Any Kubo may have the last blocks of such pins. */
-const clusterProblems: Partial<Record<ProblemCode, string>> = {
-  'pins-lost-everywhere': 'some pins have no complete copy',
-  'holders-unreachable': 'the holders of some pins do not answer',
-  'state-differs': 'the peers differ in what is pinned',
-  'log-entry-skipped': 'a damaged change of the pins was skipped'
+interface ProblemRule {
+  readonly reason: string
+  /** It pauses only the members that it is about. */
+  readonly isOfMember?: true
+  /** The longest pause. A problem about single pins has one, because a collection keeps the blocks that those are known to need. */
+  readonly limitMs?: (fullness: Fullness) => number
 }
-/** These pause only the members that they are about. */
-const memberProblems: Partial<Record<ProblemCode, string>> = {
-  'pins-lost': 'lost copies are being fetched again',
-  'pins-unreadable': 'some copies cannot be read',
-  'kubo-shared': 'the Kubo also gets the uploads of another peer'
+
+const lostMsOf = ({ isOutOfRoom }: Fullness): number => (isOutOfRoom ? 0 : lostMs)
+
+const problemRules: Partial<Record<ProblemCode, ProblemRule>> = {
+  'holders-unreachable': { reason: 'the holders of some pins do not answer', limitMs: doubtMsOf },
+  'pins-lost-everywhere': { reason: 'some pins have no complete copy', limitMs: lostMsOf },
+  'pins-lost': { reason: 'lost copies are being fetched again', isOfMember: true, limitMs: lostMsOf },
+  'pins-unreadable': { reason: 'some copies cannot be read', isOfMember: true, limitMs: lostMsOf },
+  'state-differs': { reason: 'the peers differ in what is pinned' },
+  'log-entry-skipped': { reason: 'a damaged change of the pins was skipped' },
+  'kubo-shared': { reason: 'the Kubo also gets the uploads of another peer', isOfMember: true }
 }
 
 /** The pause that an operator has set, if it lasts. */
@@ -68,17 +77,17 @@ export function isInForce(pause: Pause, decision: OperatorDecision | undefined, 
 
 /** The pauses that the cluster keeps by itself, also those that are no longer {@link isInForce}. */
 export function automaticPausesOf(facts: PauseFacts): readonly Pause[] {
-  const { self, problems, massRemovals, unknownUploadAt, provisionalAt, recoveredAt } = facts
+  const { self, problems, fullness, unlistedRemoval, unknownUploadAt, provisionalAt, recoveredAt } = facts
   const ofProblems = problems.flatMap(({ code, since, peers }) => {
-    const reason = clusterProblems[code] ?? (peers.includes(self) ? memberProblems[code] : undefined)
-    return reason === undefined ? [] : { reason, since, until: null }
+    const rule = problemRules[code]
+    if (rule === undefined || (rule.isOfMember && !peers.includes(self))) return []
+    const limitMs = rule.limitMs?.(fullness)
+    return limitMs === 0 ? [] : { reason: rule.reason, since, until: limitMs === undefined ? null : since + limitMs }
   })
-  const ofRemovals = massRemovals
-    .filter(({ waitedMs }) => waitedMs < massRemovalWaitMs)
-    .map(({ last }) => ({ reason: 'a mass removal may have to be undone', since: last, until: null }))
+  const isRemovalAwaited = unlistedRemoval !== undefined && unlistedRemoval.waitedMs < massRemovalWaitMs
   return [
     ...ofProblems,
-    ...ofRemovals,
+    ...(isRemovalAwaited ? [{ reason: 'a mass removal may have to be undone', since: unlistedRemoval.last, until: null }] : []),
     ...timed('the cluster was recovered from a lost majority', recoveredAt, recoveryMs),
     ...timed(storedReason, unknownUploadAt, hourMs),
     ...timed(storedReason, provisionalAt, briefMs)

@@ -7,7 +7,7 @@
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
-import type { Pin } from '../../../src/types.ts'
+import type { Cid, Pin } from '../../../src/types.ts'
 import { pinOfRow, type RowRange, removedAt, type TrashChange, type TrashRow } from '../../state/tables/trash.ts'
 import { restorableMs } from '../trash/trash.ts'
 import { KeptBlocks, type KeptBlocksParts, newVisited } from './kept-blocks.ts'
@@ -16,6 +16,8 @@ export interface RemovedContentParts extends KeptBlocksParts {
   readonly rows: (range: RowRange) => AsyncIterable<TrashRow>
   /** An estimate of the space that a pin takes, whose root Kubo has. */
   readonly sizeOf: (pin: Pin, options: Abortable) => Promise<number>
+  /** Whether the row belongs to a mass removal that may have to be undone. Its content is not given up for space. */
+  readonly isInMassRemoval: (row: TrashRow) => boolean
   /** Whether the member has reached `moves stop` by now. */
   readonly hasLastRoomOnly: () => boolean
   /** Unix milliseconds. */
@@ -31,8 +33,12 @@ export class RemovedContent {
   readonly #parts: RemovedContentParts
   readonly #releaseBytes: number
   readonly #kept: KeptBlocks
+  /** For each author, the latest row that is not kept. */
+  readonly #releasedRows = new Map<string, TrashRow>()
   #isWalked = false
   #releasedPins = 0
+  #hasKeptOthers = false
+  #hasKeptMassRemoval = false
 
   /** @param options.releaseBytes the oldest pins with this much content are not kept */
   constructor(parts: RemovedContentParts, { releaseBytes }: { readonly releaseBytes: number }) {
@@ -45,27 +51,50 @@ export class RemovedContent {
     return this.#kept.count
   }
 
+  get hasKeptMassRemoval(): boolean {
+    return this.#hasKeptMassRemoval
+  }
+
+  /** Whether it has kept content that a later collection may give up for its space. */
+  get hasKeptOthers(): boolean {
+    return this.#hasKeptOthers
+  }
+
+  /** Whether content that it has given up has since turned out to be the beginning of a mass removal. */
+  get hasReleasedMassRemoval(): boolean {
+    return this.#releasedRows.values().some(this.#parts.isInMassRemoval)
+  }
+
   /** The pins that were given up for their space before their day was over. */
   get releasedPins(): number {
     return this.#releasedPins
   }
 
+  keeps(root: Cid): boolean {
+    return this.#kept.hasWalked(root)
+  }
+
   /** Only the first call does something. */
   async keep(options: Abortable): Promise<void> {
     if (this.#isWalked) return
-    const { rows, hasLastRoomOnly, nowMs } = this.#parts
+    const { rows, isInMassRemoval, hasLastRoomOnly, nowMs } = this.#parts
     const startMs = nowMs()
     const released = await this.#lastReleased(startMs, options)
-    const accepts = (id: Uint8Array): boolean => released === undefined || Buffer.compare(id, released) > 0
     const visited = newVisited()
+    let isOutOfTime = false
     const keepRow = async (row: TrashRow): Promise<void> => {
-      const pin = await this.#unpinnedHere(row, options)
+      const isMass = isInMassRemoval(row)
+      const isReleased = !isMass && (isOutOfTime || (released !== undefined && Buffer.compare(row.id, released) <= 0))
+      if (isReleased && row.reason === 'removed' && !this.#releasedRows.has(row.by)) this.#releasedRows.set(row.by, row)
+      const pin = isReleased ? undefined : await this.#unpinnedHere(row, options)
       if (pin === undefined) return
+      this.#hasKeptMassRemoval ||= isMass
+      this.#hasKeptOthers ||= !isMass
       await (pin.mode === 'direct' ? this.#kept.add(pin.cid, options) : this.#kept.addBelow(pin.cid, visited, options))
     }
-    for await (const batch of batches(rows({ since: startMs - restorableMs, accepts }), batchMax)) {
+    for await (const batch of batches(rows({ since: startMs - restorableMs }), batchMax)) {
       await inParallel(batch, keepRow, { concurrency: rowsAtOnce, afterError: 'await' })
-      if (nowMs() - startMs > walkMsMax && hasLastRoomOnly()) break
+      isOutOfTime ||= nowMs() - startMs > walkMsMax && hasLastRoomOnly()
     }
     this.#isWalked = true
   }
@@ -76,12 +105,12 @@ export class RemovedContent {
 
   /** The id of the latest row that has to go. Content that has become garbage since the last collection, a day ago at most, counts first. */
   async #lastReleased(nowMs: number, options: Abortable): Promise<Uint8Array | undefined> {
-    const { rows, sizeOf } = this.#parts
+    const { rows, isInMassRemoval, sizeOf } = this.#parts
     if (this.#releaseBytes === 0) return undefined
     let leftBytes = this.#releaseBytes
     let last: Uint8Array | undefined
     for await (const row of rows({ since: nowMs - 2 * restorableMs, isOldestFirst: true })) {
-      const pin = await this.#unpinnedHere(row, options)
+      const pin = isInMassRemoval(row) ? undefined : await this.#unpinnedHere(row, options)
       if (pin === undefined) continue
       last = row.id
       if (removedAt(row) >= nowMs - restorableMs) this.#releasedPins++

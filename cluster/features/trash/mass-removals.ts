@@ -318,6 +318,6 @@ function adoptUnreplaced(own: MassRemoval, { unreplaced }: Row): void {
   else own.unreplaced = unreplaced
 }
 
-function covers({ by, since, last }: Row, row: TrashRow): boolean {
+export function covers({ by, since, last }: Row, row: TrashRow): boolean {
   return row.by === by && row.reason === 'removed' && removedAt(row) >= since && removedAt(row) <= last + windowMs
 }

@@ -47,7 +47,7 @@ export function otherRemovalsText({ count, lost }: { readonly count: number; rea
 export function massRemovalProblem({ by, key, since, until, requests, held }: MassRemovalSummary): DetectedProblem {
   const figures = { requests, held, since_ms: since, ...(until !== undefined && { until_ms: until }) }
   const attributes = { about: `${key} ${JSON.stringify(by)}`, urgency: 'act', figures } as const
-  // Automatic collections mostly pause by themselves, but not for an author who replaces pins or keeps removing them.
+  // Automatic collections mostly keep the content for a day, but not that of an author who replaces pins.
   const stopCollections =
     'collect no garbage, and stop Kubos that run with --enable-gc. Automatic collections may go on, unless you run "flotilla ipfs gc pause --for 24h"'
   if (by === null) {

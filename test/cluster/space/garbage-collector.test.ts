@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { GarbageCollector } from '../../../cluster/space/garbage-collector.ts'
+import { GarbageCollector, type Retention } from '../../../cluster/space/garbage-collector.ts'
 import type { PinChange } from '../../../cluster/state/draft.ts'
 import type { LocalStatus } from '../../../cluster/tracker/tracker-api.ts'
-import { isFault } from '../../../src/errors.ts'
+import { isFault, refused } from '../../../src/errors.ts'
+import { Listeners } from '../../../src/runtime/listeners.ts'
 import type { Cid, Pin, PinStatus } from '../../../src/types.ts'
 import { inline } from '../../support/cids.ts'
 import { examplePin } from '../../support/pins.ts'
@@ -28,6 +29,8 @@ interface WorldOptions {
   /** Whether clients unpin faster than that. */
   readonly isUnpinning?: boolean
   readonly kuboGoneMs?: number | null
+  /** What becomes of the own pin while the collection waits for the tracker, which never pins it. */
+  readonly fate?: 'removed' | 'moved'
 }
 
 function world({
@@ -38,11 +41,14 @@ function world({
   isBusy = false,
   unpins = 0,
   isUnpinning = false,
-  kuboGoneMs = null
+  kuboGoneMs = null,
+  fate
 }: WorldOptions) {
   const calls: string[] = []
   const agreed = new Set([there, loose, own, ...lost])
-  let change: (changes: readonly PinChange[]) => void = () => {}
+  const listeners = new Listeners<[readonly PinChange[]]>()
+  const change = (changes: readonly PinChange[]): void => listeners.notify(changes)
+  let hasMoved = false
   let isFirst = true
   let sleptMs = 0
   const unpinning = () => unpins - Math.floor(sleptMs / 1_000)
@@ -99,14 +105,19 @@ function world({
       },
       recover: async ({ cid } = {}) => calls.push(`recover ${cid}`),
       prioritize: () => ({ [Symbol.dispose]: () => {} }),
-      hasPin: async () => true
+      async hasPin() {
+        if (fate === undefined) return true
+        void setImmediate().then(() => {
+          if (fate === 'removed') agreed.delete(own)
+          else hasMoved = true
+          change([{ cid: own } as PinChange])
+        })
+        return false
+      }
     },
     pinset: {
       get: async cid => (agreed.has(cid) ? ({ ...examplePin, cid } as Pin) : undefined),
-      onChange: listener => {
-        change = listener
-        return { [Symbol.dispose]: () => {} }
-      }
+      onChange: listener => listeners.add(listener)
     },
     statuses: {
       async *many({ cids = [...agreed] } = {}) {
@@ -124,7 +135,7 @@ function world({
       }
     },
     isLostCopy: async cid => lost.includes(cid),
-    isOurs: ({ cid }) => cid === own,
+    isOurs: ({ cid }) => cid === own && !hasMoved,
     readBarrier: async () => void calls.push('read')
   })
   return { collection, calls }
@@ -156,6 +167,28 @@ test('nothing is collected if Kubo cannot pin what a pin waits for, as on a full
   const { collection, calls } = world({ whole: [loose], refusal })
   await assert.rejects(collect(collection.collect()), refusal)
   assert.deepEqual(calls, ['read'])
+})
+
+test('a collection waits for the tracker only while the pin exists, and this peer is its holder', async () => {
+  const [removed, moved] = [world({ whole: [own], fate: 'removed' }), world({ whole: [own], fate: 'moved' })]
+  for (const { collection } of [removed, moved]) await collect(collection.collect())
+  assert.deepEqual(removed.calls, ['read', `recover ${own}`, 'collect'])
+  assert.deepEqual(moved.calls, ['read', `recover ${own}`, `keep ${own}`, 'collect'])
+})
+
+test('neither the rest of a lost pin nor a pin that Kubo refuses stops a collection whose retention keeps their blocks', async () => {
+  const { collection, calls } = world({ whole: [loose], refusal: refused('no'), parts: [nowhere], lost: [nowhere] })
+  const kept = new Set<Cid>()
+  const retention: Retention = {
+    keptBlocks: 0,
+    onSearch() {},
+    onIncomplete: async ({ cid }) => void kept.add(cid),
+    onWhole: async ({ cid }) => void kept.add(cid),
+    prepare: async () => {},
+    finish: async () => {}
+  }
+  await collect(collection.collect({ retention }))
+  assert.deepEqual([kept.has(loose), kept.has(nowhere), calls.at(-1)], [true, true, 'collect'])
 })
 
 test('Kubo collects although pins are agreed all the time', async () => {

@@ -30,21 +30,21 @@ test('a part is spared for a time that neither a restart nor reading it again ex
   await first.worker.work(new AbortController().signal)
   const second = start()
   state.nowMs = 1.9 * hourMs
-  assert.equal((await second.findSpared())?.cid, cid)
+  assert.equal((await Array.fromAsync(second.spared()))[0]?.cid, cid)
   fetch(second, 36)
   state.nowMs = 2 * hourMs
-  assert.equal(await second.findSpared(), undefined)
+  assert.deepEqual(await Array.fromAsync(second.spared()), [])
   fetch(second, 37)
   assert.deepEqual(second.reportSection, [[cid, 37_000]])
   state.isUnfinished = false
-  assert.equal(await second.findSpared(), undefined)
+  assert.deepEqual(await Array.fromAsync(second.spared()), [])
 })
 
 test('a tiny part prevents no collection', async () => {
   const { start, fetch } = peer()
   const copies = start()
   fetch(copies, 100, 1_000)
-  assert.equal(await copies.findSpared(), undefined)
+  assert.deepEqual(await Array.fromAsync(copies.spared()), [])
 })
 
 test('a paused source is waited for half the time fetched, up to the limit', () => {

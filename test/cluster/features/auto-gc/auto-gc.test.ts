@@ -31,7 +31,7 @@ function prepare(kubo: FakeKubo): void {
 const open = (options: TestClusterOptions = {}, time = { skippedMs: 0 }) =>
   testCluster({ files: [file, file, file], prepare, wallMs: () => Date.now() + time.skippedMs, ...options })
 
-const fill = (kubo: FakeKubo) => void (kubo.repoBytes = 0.95 * kubo.maxBytes)
+const fill = (kubo: FakeKubo) => void (kubo.repoBytes = 0.92 * kubo.maxBytes)
 const untilCollected = (kubo: FakeKubo) => until('a collection', () => kubo.count('repo/gc') > 0)
 const reasonsOf = async (peer: Peer) => ((await peer.overview()).gcPauses ?? []).map(({ reason }) => reason).join()
 const problemOf = async (peer: Peer, code: string) => (await peer.overview()).problemDetails?.find(problem => problem.code === code)
@@ -120,6 +120,24 @@ test('an operator sets a pause, which status shows, and lifts it', async () => {
 })
 
 // Evidence for: Automatic garbage collection
+test("resume lifts only the operator's pause, and health names the command that lifts the others", async () => {
+  const cluster = await open()
+  await using server = await openTestServer(cluster)
+  const run = runner(server.url)
+  await cluster.pauseAutoGc()
+  ;(await cluster.uploads.lease('unpinned', {}))[Symbol.dispose]()
+  await until('both pause', async () => /operator.*pin later/.test(await reasonsOf(cluster)))
+  assert.match(
+    (await run('ipfs', 'gc', 'resume')).out,
+    /^Lifted .* an operator has asked for it\.\n.* is paused until .* pin later\.\n.*resume --all/
+  )
+  await assertPaused(cluster, cluster.member(0).kubo, /pin later/)
+  const resume = advised(await untilProblem(cluster, 'auto-gc-blocked'), 'flotilla ipfs gc resume --all')
+  assert.match((await run(...resume)).out, /^Lifted the pause that began because an upload .*\n$/)
+  await untilCollected(cluster.member(0).kubo)
+})
+
+// Evidence for: Automatic garbage collection
 test('a call at the IPFS proxy pauses its member if the peer cannot tell what it has stored, and other calls do not', async () => {
   const cluster = await open()
   const unknown = ['add?pin=false', 'block/put', 'dag/import?pin-roots=false', 'object/patch/add-link', 'car/put']
@@ -133,7 +151,7 @@ test('a call at the IPFS proxy pauses its member if the peer cannot tell what it
   for (const path of unknown) {
     await call(proxy, path, formOf('a'))
     await until(`${path} pauses`, async () => /pin later/.test(await reasonsOf(cluster)))
-    await cluster.resumeAutoGc()
+    await cluster.resumeAutoGc({ all: true })
     assert.equal(await reasonsOf(cluster), '')
   }
 })
@@ -161,17 +179,11 @@ test('a nearly full member does not collect beside an upload without a pin, and 
   await assertPaused(cluster, cluster.member(0).kubo, /taking an upload/)
 })
 
-test("a customer's upload and mass removal pause a member with room, but not a nearly full one", async () => {
-  const cluster = await open({ settings: { massRemovalThreshold: 2 } })
+test("a customer's upload pauses a member with room, but not a nearly full one", async () => {
+  const cluster = await open()
   const { kubo } = cluster.member(0)
-  const { token } = await cluster.addToken('ann', { prefix: 'ann/' })
-  const customer = cluster.access.holder(token.reveal(), '', 'rest')
-  assert.ok(!(customer instanceof Error))
-  for (const number of [1, 2]) await customer.api.pin(testCid(number))
-  for (const number of [1, 2]) await customer.api.unpin(testCid(number))
   ;(await cluster.uploads.lease('unpinned', { prefix: 'ann/' }))[Symbol.dispose]()
-  await until('both pause', async () => /mass removal.*pin later/.test(await reasonsOf(cluster)))
-  for (const command of ['dag/get', 'block/put']) kubo.faults.set(command, answering({}))
+  await until('the pause', async () => /pin later/.test(await reasonsOf(cluster)))
   fill(kubo)
   await untilCollected(kubo)
 })
@@ -220,36 +232,56 @@ test('a restore pauses the member that gets its blocks, also after a restart', a
 })
 
 // Evidence for: Automatic garbage collection
-test('a mass removal pauses collections until its author has replaced as many pins, which new pins alone do not do', async () => {
+test('a full member collects beside a mass removal, and keeps its content until its author has replaced as many pins, which new pins alone do not do', async () => {
   const cluster = await open()
   const { kubo } = cluster.member(0)
   for (let number = 0; number < 10; number++) await cluster.pin(testCid(number), { author })
   for (let number = 0; number < 10; number++) await cluster.unpin(testCid(number), { author })
   for (let number = 10; number < 30; number++) await cluster.pin(testCid(number), { author })
-  await assertPaused(cluster, kubo, /a mass removal/)
+  await until('the problem', () => problemOf(cluster, 'mass-removal'))
+  await cluster.settled()
+  for (const command of ['dag/get', 'block/put']) kubo.faults.set(command, answering({}))
+  const hasCollectedWithoutList = () => kubo.count('repo/gc') > kubo.count('block/put')
+  kubo.repoBytes = 0.97 * kubo.maxBytes
+  await until('two collections', () => kubo.count('repo/gc') >= 2, 60_000)
+  assert.equal(hasCollectedWithoutList(), false)
   for (let number = 10; number < 20; number++) {
     await cluster.unpin(testCid(number), { author })
     await cluster.pin(testCid(number + 100), { author })
   }
+  await until('the content is given up', hasCollectedWithoutList, 60_000)
+})
+
+test('a collection gives way to a pin whose removed blocks it is deleting, but not to one whose blocks it keeps', async () => {
+  const cluster = await open()
+  const { kubo } = cluster.member(0)
+  const [kept, purged] = [testCid(1), testCid(2)]
+  for (const cid of [kept, purged]) await cluster.pin(cid)
+  await cluster.settled()
+  for (const cid of [kept, purged]) await cluster.unpin(cid)
+  await cluster.settled()
+  await Array.fromAsync(cluster.emptyTrash({ cids: [purged] }))
+  for (const command of ['dag/get', 'block/put']) kubo.faults.set(command, answering({}))
+  kubo.faults.set('repo/gc', { type: 'hang' })
+  kubo.repoBytes = 0.8 * kubo.maxBytes
   await untilCollected(kubo)
+  await cluster.pin(kept)
+  await sleep(1_000)
+  assert.deepEqual(kubo.cutOff, [])
+  await cluster.pin(purged)
+  await until('it has stopped', () => kubo.cutOff.includes('repo/gc'))
 })
 
-test('a mass removal whose content is held pauses nothing', async () => {
-  const cluster = await open({ settings: { massRemovalThreshold: 2, unpinDelayMs: hourMs } })
-  for (const number of [1, 2]) await cluster.pin(testCid(number))
-  for (const number of [1, 2]) await cluster.unpin(testCid(number))
-  await until('the problem', () => problemOf(cluster, 'mass-removal'))
-  fill(cluster.member(0).kubo)
-  await untilCollected(cluster.member(0).kubo)
-})
-
-test('a pin whose holder does not answer pauses the other members', async () => {
-  const cluster = await open({ peers: 3 })
+test('a pin whose holder does not answer pauses the other members, but a nearly full one only for a minute', async () => {
+  const time = { skippedMs: 0 }
+  const cluster = await open({ peers: 3 }, time)
   await cluster.pin(testCid(1), { replicationMin: 1, replicationMax: 1, userAllocations: peerIds.slice(2, 3) })
   await cluster.settled()
   await cluster.member(2).stop()
   await until('the member is missed', () => problemOf(cluster, 'peer-unreachable'))
   await assertPaused(cluster, cluster.member(0).kubo, /the holders of some pins/)
+  time.skippedMs += 60_000
+  await untilCollected(cluster.member(0).kubo)
 })
 
 test('a recovery from a lost majority pauses collections until an operator lifts that', async () => {
@@ -266,6 +298,6 @@ test('a recovery from a lost majority pauses collections until an operator lifts
   prepare(kubo)
   await world.start(0)
   await assertPaused(world.peer(0), kubo, /recovered from a lost majority/)
-  await world.peer(0).resumeAutoGc()
+  await world.peer(0).resumeAutoGc({ all: true })
   await untilCollected(kubo)
 })

@@ -4,6 +4,7 @@ import {
   attemptAfter,
   bytesToRelease,
   drainMsAfter,
+  fullnessOf,
   type GcAttempt,
   type GcSituation,
   hasTurn,
@@ -66,7 +67,7 @@ test('a member that fills up with pins tries a few more times before moves stop,
 })
 
 test('removed pins make no collection due while the member has room, or does not fill up', () => {
-  for (const percent of [80, 91]) {
+  for (const percent of [80, 89]) {
     const last = keeping(percent, percent)
     assert.equal(isDue(percent, { last, hasRemovals: true, nowMs: 59_000 }), false)
     assert.equal(bytesToRelease({ space: used(percent), last, hasRemovals: true }), 0)
@@ -83,6 +84,19 @@ test('a member that is about to refuse uploads gives up removed content, and mor
   const last = attempt(96, 96)
   assert.deepEqual([releasedAt(96, last), isDue(96, { last, nowMs: 9_000 })], [0, false])
   assert.deepEqual([releasedAt(96, last, true), isDue(96, { last, nowMs: 9_000, hasRemovals: true })], [16e6, true])
+})
+
+test('a nearly full member gives up removed content although it does not fill up', () => {
+  const last = keeping(92, 92)
+  assert.deepEqual([bytesToRelease({ space: used(92), last }), isDue(92, { last })], [12e6, true])
+})
+
+test('a member is out of room only after an attempt has left it so, and not through what its running pins will take', () => {
+  const isOut = (last: GcAttempt | undefined, promisedBytes = 0) => fullnessOf({ space: used(96), last, promisedBytes }).isOutOfRoom
+  assert.deepEqual(
+    [isOut(undefined), isOut(attempt(92, 92)), isOut(attempt(96, 96)), isOut(attempt(96, 96), 10e6)],
+    [false, false, true, false]
+  )
 })
 
 test('a member that was too busy tries again soon, and waits longer for its uploads', () => {

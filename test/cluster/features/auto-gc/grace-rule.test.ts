@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ArrivingPins } from '../../../../cluster/features/auto-gc/arriving-pins.ts'
-import { type Claim, claimOnUnknown, hourMs, isKept } from '../../../../cluster/features/auto-gc/grace-rule.ts'
+import { type Claim, claimOnUnknown, doubtMsOf, hourMs, isKept } from '../../../../cluster/features/auto-gc/grace-rule.ts'
 import type { Cause } from '../../../../cluster/space/grace-periods.ts'
 import type { PinChange } from '../../../../cluster/state/draft.ts'
 import type { PeerStatus, Pin, PinStatus } from '../../../../src/types.ts'
 import { testCid } from '../../../support/cids.ts'
+import fc from '../../../support/fast-check.ts'
 import { examplePin } from '../../../support/pins.ts'
 
 const minuteMs = 60_000
@@ -64,38 +65,54 @@ function arrivingPin(timestamp = 0) {
   })
   const pin: Pin = { ...examplePin, timestamp }
   arriving.onPins([{ cid: pin.cid, before: undefined, after: pin } as PinChange])
-  const hasStalled = (copies: readonly Partial<PeerStatus>[], isNearlyFull = false) => {
+  const idleMs = (copies: readonly Partial<PeerStatus>[]) => {
     const peers = new Map(copies.map((copy, number) => [String(number), { attemptCount: 0, progress: null, ...copy }]))
     arriving.onSearch()
-    return arriving.hasStalled(pin, { peers } as unknown as PinStatus, { isNearlyFull })
+    return arriving.idleMs(pin, { peers } as unknown as PinStatus)
   }
-  return { time, fetched, arriving, pin, hasStalled }
+  return { time, fetched, arriving, pin, idleMs }
 }
 
-test('a pin has stalled only once every holder has failed, and this peer has seen no progress for a while since', () => {
-  const { time, hasStalled } = arrivingPin()
-  const failed = { status: 'pin_error', attemptCount: 1 } as const
-  time.ms = 5 * hourMs
-  assert.deepEqual([hasStalled([failed]), hasStalled([failed], true)], [false, false])
-  time.ms += minuteMs
-  assert.deepEqual([hasStalled([failed]), hasStalled([failed, { status: 'remote' }], true)], [false, true])
-  time.ms += hourMs
-  assert.equal(hasStalled([failed, { status: 'pinning', attemptCount: 3 }]), true)
-  for (const status of ['pin_queued', 'pinning', 'cluster_error'] as const) assert.equal(hasStalled([failed, { status }]), false, status)
-  const retrying = (nodes: number) => [{ status: 'pinning', attemptCount: 1, progress: { nodes, bytes: null } }] as const
-  assert.equal(hasStalled(retrying(5)), false)
-  time.ms += hourMs
-  assert.deepEqual([hasStalled(retrying(3)), hasStalled(retrying(5)), hasStalled(retrying(6))], [true, true, false])
+test('a pin keeps what it only may need for an hour, a minute on a nearly full member, and not on one that is out of room', () => {
+  const levels = [
+    [false, false],
+    [true, false],
+    [true, true]
+  ] as const
+  assert.deepEqual(
+    levels.map(([isNearlyFull, isOutOfRoom]) => doubtMsOf({ isNearlyFull, isOutOfRoom })),
+    [hourMs, minuteMs, 0]
+  )
+})
+
+test('only a block that no holder has had ends the idle time of a pin, whatever the statuses and attempts of its holders are', async () => {
+  const copy = fc.record({
+    status: fc.constantFrom('pin_queued', 'pinning', 'pin_error', 'cluster_error', 'remote'),
+    attemptCount: fc.nat(2),
+    progress: fc.option(fc.record({ nodes: fc.nat(5), bytes: fc.constant(null) }))
+  })
+  await fc.assert(
+    fc.property(fc.array(fc.array(copy, { maxLength: 3 })), looks => {
+      const { time, idleMs } = arrivingPin()
+      time.ms = 5 * hourMs
+      assert.equal(idleMs([{ progress: { nodes: 5, bytes: null } }]), 0)
+      for (const [at, copies] of looks.entries()) {
+        time.ms += minuteMs
+        assert.equal(idleMs(copies), (at + 1) * minuteMs)
+      }
+      assert.equal(idleMs([{ progress: { nodes: 6, bytes: null } }]), 0)
+    })
+  )
 })
 
 test('the progress of a long fetch counts although this peer sees its holder only between attempts', () => {
-  const { time, fetched, hasStalled } = arrivingPin()
-  const stalled = [10_000, 20_000, 20_000].map(ms => {
+  const { time, fetched, idleMs } = arrivingPin()
+  const idle = [10_000, 20_000, 20_000].map(ms => {
     time.ms += hourMs
     fetched.ms = ms
-    return hasStalled([{ status: 'pin_error', attemptCount: 1 }])
+    return idleMs([{ status: 'pin_error', attemptCount: 1 }])
   })
-  assert.deepEqual(stalled, [false, false, true])
+  assert.deepEqual(idle, [0, 0, hourMs])
 })
 
 test('neither the old date of an import nor a repeated request moves the time at which a pin was agreed', () => {

@@ -5,9 +5,11 @@ import type { PeerId, ProblemCode } from '../../../../src/types.ts'
 
 const dayMs = 86_400_000
 const [self, other] = ['self', 'other'] as [PeerId, PeerId]
+const withRoom = { isNearlyFull: false, isOutOfRoom: false }
 
 function pausesOf(facts: Partial<PauseFacts>) {
-  return automaticPausesOf({ self, problems: [], massRemovals: [], unknownUploadAt: undefined, recoveredAt: undefined, ...facts })
+  const none = { problems: [], unlistedRemoval: undefined, unknownUploadAt: undefined, recoveredAt: undefined }
+  return automaticPausesOf({ self, fullness: withRoom, ...none, ...facts })
 }
 
 test('lost pins pause all members, and lost or unreadable copies the member that has them', () => {
@@ -17,8 +19,18 @@ test('lost pins pause all members, and lost or unreadable copies the member that
   for (const code of ['peer-unreachable', 'pins-failed', 'kubo-full'] as const) assert.deepEqual(isPaused(code), [false, false])
 })
 
-test('an author who keeps making mass removals holds up a collection for a day at most', () => {
-  const counts = [dayMs - 1, dayMs].map(waitedMs => pausesOf({ massRemovals: [{ last: 0, waitedMs }] }).length)
+test('a problem about single pins pauses for a bounded time, and not a member that is out of room', () => {
+  const levels = [withRoom, { isNearlyFull: true, isOutOfRoom: false }, { isNearlyFull: true, isOutOfRoom: true }]
+  const ends = (code: ProblemCode) =>
+    levels.map(fullness => pausesOf({ fullness, problems: [{ code, since: 0, peers: [self] }] })[0]?.until)
+  assert.deepEqual(ends('holders-unreachable'), [3_600_000, 60_000, undefined])
+  for (const code of ['pins-lost-everywhere', 'pins-lost', 'pins-unreadable'] as const)
+    assert.deepEqual(ends(code), [dayMs, dayMs, undefined])
+  assert.deepEqual(ends('state-differs'), [null, null, null])
+})
+
+test('mass removals that skip the trash hold up a collection for a day at most', () => {
+  const counts = [dayMs - 1, dayMs].map(waitedMs => pausesOf({ unlistedRemoval: { last: 0, waitedMs } }).length)
   assert.deepEqual(counts, [1, 0])
 })
 
