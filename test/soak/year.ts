@@ -1,19 +1,42 @@
-/** A year in twenty minutes: small disks take ten times their capacity, with an outage, a new and a replaced machine, and no operator. */
+/**
+ * A year in twenty minutes: small disks take ten times their capacity, with an outage, a new and a replaced machine, pins that can never be
+ * completed, and no operator.
+ */
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import * as dagPb from '@ipld/dag-pb'
+import { UnixFS } from 'ipfs-unixfs'
+import { CID } from 'multiformats/cid'
 import { messageOf } from '../../src/errors.ts'
+import { parseMultiaddr } from '../../src/text/codec.ts'
 import { formatSize } from '../../src/text/size.ts'
+import type { Cid } from '../../src/types.ts'
 import type { Random } from '../sim/random.ts'
 import { bin } from '../support/command.ts'
+import { blockOf } from '../support/dags.ts'
 import { freeBase } from '../support/ports.ts'
 import { released, releasedProgram } from '../support/releases.ts'
 import { smallDisk, usedShareOf } from '../support/small-disk.ts'
 import { bytesOf } from './ledger.ts'
+import { Kubo } from './programs.ts'
 import { hangMs, type Run } from './run.ts'
 import { copies, Machines } from './year-machines.ts'
 
 export const yearMinutes = 20
 /** A run in which one of these never succeeded has not tested it. */
-export const yearActivities = ['uploads', 'small files', 'reads', 'unpins', 'outages', 'joins', 'replacements', 'pins read back']
+export const yearActivities = [
+  'uploads',
+  'small files',
+  'reads',
+  'unpins',
+  'outages',
+  'joins',
+  'replacements',
+  'pins read back',
+  'dead pins',
+  'partial pins',
+  'parts fetched'
+]
 
 /** The last one joins half-way. */
 const diskMebibytes = [160, 200, 200, 280, 200]
@@ -25,6 +48,8 @@ const inodes = { perMebibyte: 64, ofKubo: 1_100, perBlock: smallShare + (1 - sma
 const turnovers = 10
 const usedShareMax = 0.95
 const clients = 3
+/** One pin in so many is dead or partial. */
+const badPinEvery = 50
 /** So soon after a machine has died, a call may fail for that reason. So soon after its return, the others may still be too full. */
 const afterDeathMs = 15_000
 const aboutSpace = /space|full|fill|disk|inode|collect|room/i
@@ -34,10 +59,12 @@ interface File {
   readonly size: number
 }
 
-/** One file, or a folder of small ones. */
+/** One file, a folder of small ones, or a pin that cannot be completed. */
 interface Upload {
+  /** Of a partial pin, those that can be had. */
   readonly files: readonly File[]
   readonly cid: string
+  readonly isBad?: boolean
   readers: number
 }
 
@@ -51,13 +78,15 @@ export async function year(run: Run, { minutes, isReleased }: { readonly minutes
   const machines = opened.use(new Machines(run, { disks, program, base: await freeBase(disks.length + 1) }))
   for (let place = 0; place < disks.length - 1; place++) await machines.create(place)
   await machines.startBalancer()
+  const origin = await Kubo.start(run, 'origin-kubo', { within: join(run.folder, 'data'), limitBytes: 1e9 })
+  opened.defer(() => origin.destroy())
   opened.defer(() => run.end())
 
   const percents = (shares: readonly number[]) => shares.map(share => `${Math.round(100 * share)} %`).join(', ')
   let peaks = disks.map(usedShareOf)
   run.every(100, async () => (peaks = disks.map((disk, place) => Math.max(usedShareOf(disk), peaks[place] ?? 0))))
   const firstBlocks = capacityBlocksOf(disks.length - 1)
-  const load = new Load(run, machines, { blocks: (turnovers * firstBlocks * minutes) / yearMinutes, ms: minutes * 60_000 })
+  const load = new Load(run, { machines, origin }, { blocks: (turnovers * firstBlocks * minutes) / yearMinutes, ms: minutes * 60_000 })
   const watch = new HealthWatch(run, machines)
   run.every(500, () => watch.check())
   // The peers' clocks are real, so the trash is emptied of what was removed a day ago in the time of this run.
@@ -126,14 +155,22 @@ class Load {
   uploadedBytes = 0
   readonly #run: Run
   readonly #machines: Machines
+  /** A Kubo outside the cluster, which has what can be had of the partial pins. */
+  readonly #origin: Kubo
   readonly #plan: { readonly blocks: number; readonly ms: number }
   readonly #beganMs = performance.now()
   readonly #live: Upload[] = []
   #files = 0
   #smallFiles = 0
+  #pins = 0
 
-  constructor(run: Run, machines: Machines, plan: { readonly blocks: number; readonly ms: number }) {
+  constructor(
+    run: Run,
+    { machines, origin }: { machines: Machines; origin: Kubo },
+    plan: { readonly blocks: number; readonly ms: number }
+  ) {
     this.#run = run
+    this.#origin = origin
     this.#machines = machines
     this.#plan = plan
   }
@@ -147,15 +184,20 @@ class Load {
     const liveBlocks = () => this.#live.reduce((sum, { files }) => sum + blocksOf(files), 0)
     while (this.uploadedBlocks < this.#plan.blocks && !this.#isHopeless) {
       await sleep(Math.max(0, this.#beganMs + (this.#plan.ms * this.uploadedBlocks) / this.#plan.blocks - performance.now()))
-      await this.#upload(random)
-      const upload = random.any(this.#live)
+      await (++this.#pins % badPinEvery === 0 ? this.#pinBad(random) : this.#upload(random))
+      const upload = random.any(this.#readable)
       if (upload) await this.#read('reads', upload, this.#machines.proxy)
       while (liveBlocks() > capacityBlocksOf(this.#machines.all.length) / 2) await this.#unpin(random)
     }
   }
 
   async readAll(): Promise<void> {
-    for (const upload of this.#live) for (const { proxy } of this.#machines.all) await this.#read('pins read back', upload, proxy)
+    for (const upload of this.#readable) for (const { proxy } of this.#machines.all) await this.#read('pins read back', upload, proxy)
+    for (const upload of this.#live) await this.#countParts(upload)
+  }
+
+  get #readable(): readonly Upload[] {
+    return this.#live.filter(({ isBad }) => !isBad)
   }
 
   get #isHopeless(): boolean {
@@ -181,6 +223,45 @@ class Load {
     })
   }
 
+  /** Dead and partial pins take turns. Both stay for as long as any other pin, and the cluster has its default timeouts for them. */
+  async #pinBad(random: Random): Promise<void> {
+    const isPartial = this.#pins % (2 * badPinEvery) === 0
+    const files = isPartial ? [{ number: this.#files++, size: random.between(2_048, random.pick([64 << 10, 4 << 20])) }] : []
+    const absent = blockOf(bytesOf({ number: this.#files++, size: 100 })).cid
+    const cid = isPartial ? await this.#storeFolder(files, absent) : absent
+    const { swarm, id } = this.#origin.repository
+    const origins = [parseMultiaddr(`/ip4/127.0.0.1/tcp/${swarm}/p2p/${id}`)]
+    await this.#attempt(isPartial ? 'partial pins' : 'dead pins', `the pin of ${cid}`, async () => {
+      await this.#machines.client.pin(cid, { origins, signal: AbortSignal.timeout(hangMs) })
+      this.#live.push({ files, cid, isBad: true, readers: 0 })
+    })
+  }
+
+  /** Gives the origin a folder of `files` that also links to `absent`. */
+  async #storeFolder(files: readonly File[], absent: Cid): Promise<Cid> {
+    const formOf = (bytes: Uint8Array) => {
+      const form = new FormData()
+      form.append('file', new Blob([Buffer.from(bytes)]))
+      return form
+    }
+    const Links = [{ Name: 'absent', Hash: CID.parse(absent), Tsize: 100 }]
+    for (const file of files) {
+      const { Hash, Size } = JSON.parse(String(await this.#origin.call('add?progress=false', formOf(bytesOf(file)))))
+      Links.push({ Name: `${file.number}`, Hash: CID.parse(Hash), Tsize: Number(Size) })
+    }
+    const folder = blockOf(dagPb.encode(dagPb.prepare({ Data: new UnixFS({ type: 'directory' }).marshal(), Links })), dagPb.code)
+    await this.#origin.call('block/put?cid-codec=dag-pb', formOf(folder.bytes))
+    return folder.cid
+  }
+
+  /** Without this count, the partial pins might all have been dead ones. */
+  async #countParts({ cid, files, isBad }: Upload): Promise<void> {
+    for (const file of isBad ? files : []) {
+      const found = await Promise.all(this.#machines.all.map(({ kubo }) => kubo.has(`${cid}/${file.number}`, bytesOf(file))))
+      if (found.includes(true)) this.#run.count('parts fetched')
+    }
+  }
+
   async #read(what: string, upload: Upload, proxy: string): Promise<void> {
     const { cid, files } = upload
     upload.readers++
@@ -194,17 +275,25 @@ class Load {
   async #unpin(random: Random): Promise<void> {
     const upload = random.any(this.#live.filter(({ readers }) => readers === 0)) as Upload // only a few are being read
     this.#live.splice(this.#live.indexOf(upload), 1)
+    await this.#countParts(upload)
     await this.#call('unpins', this.#machines.proxy, { path: `pin/rm?arg=${upload.cid}` }, () => {})
   }
 
   async #call(what: string, proxy: string, { path, form }: { path: string; form?: FormData }, take: (answer: Buffer) => void) {
-    try {
+    await this.#attempt(what, path, async () => {
       const answer = await fetch(`${proxy}/api/v0/${path}`, { method: 'POST', body: form ?? null, signal: AbortSignal.timeout(hangMs) })
       if (!answer.ok) throw new Error(await answer.text())
       take(Buffer.from(await answer.arrayBuffer()))
+    })
+  }
+
+  /** @param what is counted if `call` succeeds */
+  async #attempt(what: string, subject: string, call: () => Promise<void>): Promise<void> {
+    try {
+      await call()
       this.#run.count(what)
     } catch (error) {
-      const text = `${path} has failed: ${messageOf(error).trim()}`
+      const text = `${subject} has failed: ${messageOf(error).trim()}`
       const isExcused = performance.now() - this.#machines.deathMs < afterDeathMs && !aboutSpace.test(text)
       if (isExcused) this.#run.say(text)
       else this.#run.fail(text)
