@@ -14,8 +14,8 @@ export interface Loss {
 }
 
 /** A block that is being moved can be missed at both ends, but hardly this often. */
-const attempts = 3
-const historyLinesMax = 40
+const attemptsMax = 3
+const collectionLinesMax = 40
 
 export class Auditor {
   readonly losses: Loss[] = []
@@ -36,22 +36,26 @@ export class Auditor {
   async check(debt: Debt | undefined): Promise<void> {
     if (debt === undefined) return
     this.reads++
-    const members = debt.place ? [debt.place.member] : [...this.#members]
-    const found = debt.place && (await cidAt(debt.place.member, debt.place.path))
-    if (found !== undefined && found !== debt.root.cid) return this.report(debt, debt.root, `its path leads to ${found ?? 'nothing'}`)
+    const beganAt = Date.now()
+    const members = this.#membersOf(debt)
+    const found = debt.place?.path === undefined ? undefined : await cidAt(debt.place.member, debt.place.path)
+    if (found !== undefined && found !== debt.root.cid)
+      return this.report(debt, debt.root, `its path leads to ${found ?? 'nothing'}`, beganAt)
     for (const part of debt.parts) {
       const damage = await damageOf(part, members)
-      if (damage !== undefined) return this.report(debt, part, damage)
+      if (damage !== undefined) return this.report(debt, part, damage, beganAt)
     }
   }
 
-  report(debt: Debt, part: Content, damage: string): void {
+  /** @param readAt when the reading began. A Kubo that was stopped since then may have the content */
+  report(debt: Debt, part: Content, damage: string, readAt: number): void {
+    if (this.#membersOf(debt).some(({ kuboUpSince }) => kuboUpSince > readAt)) return
     const ledger = this.#ledger
     const account = ledger.of(part)
     ledger.expire()
     // A running call may have pinned it, and have been rolled back since.
     if (!ledger.debts.has(debt) || (debt.reason === 'stored without a pin' && account.pinners > 0)) return
-    const where = debt.place ? ` of ${debt.place.member.name} at ${debt.place.path}` : ''
+    const where = debt.place ? ` of ${debt.place.member.name}${debt.place.path ? ` at ${debt.place.path}` : ''}` : ''
     const title = `LOSS: ${debt.root.name} is ${debt.reason}${where}, but ${part.kind} ${part.name} (${part.cid}) is damaged: ${damage}`
     const text = [title, ...this.#historyOf(part, debt)].join('\n')
     this.losses.push({ reason: debt.reason, text })
@@ -60,15 +64,19 @@ export class Auditor {
     for (const other of debt.place ? [debt] : [...account.debts]) ledger.end(other)
   }
 
-  #historyOf(part: Content, { place }: Debt): readonly string[] {
+  #membersOf({ place }: Debt): Member[] {
+    return place ? [place.member] : [...this.#members]
+  }
+
+  #historyOf(part: Content, debt: Debt): readonly string[] {
     const { history } = this.#ledger.of(part)
     const since = history[0]?.at ?? 0
-    const collections = (place ? [place.member] : this.#members).flatMap(member =>
+    const collections = this.#membersOf(debt).flatMap(member =>
       readCollections(member)
         .filter(({ endedAt, blocks }) => endedAt >= since && blocks > 0)
         .map(({ endedAt, tookMs, blocks }) => ({ at: endedAt, text: `(${member.name} has collected ${blocks} blocks in ${tookMs} ms)` }))
     )
-    return [...history.slice(0, 2), ...history.slice(2).slice(-historyLinesMax), ...collections.slice(-historyLinesMax)]
+    return [...history, ...collections.slice(-collectionLinesMax)]
       .sort((one, other) => one.at - other.at)
       .map(({ at, text }) => `    ${this.#stampOf(at)} ${text}`)
   }
@@ -101,12 +109,14 @@ async function damageOf({ cid, kind, name, fileBytes }: Content, members: Member
 }
 
 /** Moves the member that has the block to the front, because it is likely to have the next one. */
-async function readBlock(cid: CID, members: Member[]): Promise<Uint8Array | undefined> {
+export async function readBlock(cid: CID, members: Member[], { attempts = attemptsMax } = {}): Promise<Uint8Array | undefined> {
   for (let attempt = 0; attempt < attempts; attempt++)
     for (const [at, { kubo }] of members.entries()) {
-      const answer = await fetch(`${kubo.url}/api/v0/block/get?arg=${cid}&offline=true`, { method: 'POST' })
-      const bytes = new Uint8Array(await answer.arrayBuffer())
-      if (!answer.ok || !CID.parse(blockOf(bytes, cid.code).cid).equals(cid.toV1())) continue
+      const bytes = await fetch(`${kubo.url}/api/v0/block/get?arg=${cid}&offline=true`, { method: 'POST' })
+        .then(answer => answer.bytes())
+        .catch(() => undefined) // The Kubo is stopped.
+      // The text of an error has another hash too.
+      if (bytes === undefined || !CID.parse(blockOf(bytes, cid.code).cid).equals(cid.toV1())) continue
       members.unshift(...members.splice(at, 1))
       return bytes
     }

@@ -17,6 +17,11 @@ export interface World {
   /** Roots whose pin a call is changing. After a failure the change may still be applied, so such a root stays here. */
   readonly changing: Set<Content>
   readonly folders: Folder[]
+  /** The roots of uploads of many files, which are pinned or may be, and are not owed. */
+  readonly batches: (readonly Content[])[]
+  /** The pins that cannot be completed. */
+  readonly badPins: Map<Content, Debt | undefined>
+  readonly manualPins: Map<Content, ManualPin>
   /** A name that is new in this run. */
   newName(prefix: string): string
 }
@@ -29,6 +34,14 @@ export interface Pin {
   readonly requestId: string | undefined
   /** A restore brings back the requests of all owners. */
   readonly isRestored?: boolean
+}
+
+/** A pin that was made directly in a Kubo. Without a debt, it may or may not exist. */
+export interface ManualPin {
+  readonly member: Member
+  readonly debt: Debt | undefined
+  /** No call for it is running. */
+  readonly isIdle?: boolean
 }
 
 /** A folder in MFS. One step at a time uses it. */
@@ -44,13 +57,17 @@ export interface Folder {
 export interface Step {
   readonly name: string
   /** A member gets few, many or none of the steps of a family. */
-  readonly family: 'upload' | 'upload without a pin' | 'mfs' | 'link' | 'pin' | 'removal' | 'restore'
+  readonly family: 'upload' | 'upload without a pin' | 'mfs' | 'link' | 'pin' | 'removal' | 'restore' | 'burst' | 'bad pin' | 'manual pin'
   readonly isForCustomers: boolean
   /** @returns false if there was nothing to work on @throws CallError */
   run(client: Client): Promise<boolean>
 }
 
 export class CallError extends Error {}
+
+export function ignoreCallError(error: unknown): void {
+  if (!(error instanceof CallError)) throw error
+}
 
 /** It only ends a call that hangs. */
 const callMs = 120_000
@@ -110,15 +127,15 @@ export class Client {
 
   /**
    * Runs a call that pins `root`. The pin is agreed at some time during the call, so it is owed if all that the call does not bring was owed
-   * throughout, or if a restore calls it present.
+   * throughout, or if a restore calls it present. A pin that may have waited for a Kubo that is back by now is not owed: see `nemesis.ts`.
    */
   async pin(
     root: Content,
     call: () => Promise<{ readonly requestId?: string; readonly isPresent?: boolean } | string>,
     { sent = [] }: { readonly sent?: readonly Content[] } = {}
   ): Promise<void> {
-    const { ledger, pins, changing } = this.world
-    const parts = partsOf(root)
+    const { cluster, ledger, pins, changing } = this.world
+    const [parts, beganAt] = [partsOf(root), Date.now()]
     using needed = ledger.use(parts.filter(part => !sent.includes(part)))
     let pin: Pin = { root, isCustomers: false, debt: undefined, requestId: undefined }
     changing.add(root)
@@ -127,7 +144,9 @@ export class Client {
     try {
       const answer = await this.record(root, call)
       const { requestId, isPresent } = typeof answer === 'string' ? {} : answer
-      const debt = isPresent || needed.wereOwed() ? ledger.begin({ reason: isPresent ? 'restored' : 'pinned', root, parts }) : undefined
+      const hasWaited = cluster.members.some(({ kuboUpSince }) => kuboUpSince > beganAt && kuboUpSince <= Date.now())
+      const isOwed = sent.length === parts.length || (!hasWaited && (isPresent || needed.wereOwed()))
+      const debt = isOwed ? ledger.begin({ reason: isPresent ? 'restored' : 'pinned', root, parts }) : undefined
       pin = { root, isCustomers: this.isCustomer, debt, requestId, isRestored: isPresent !== undefined }
       changing.delete(root)
     } finally {
@@ -164,6 +183,11 @@ export class Client {
   /** Calls port 9095. @param expected a text without which the answer is no confirmation, since `fetch` hides errors in trailers */
   ipfs(path: string, expected = '', body?: FormData): Promise<string> {
     return this.#call(`${this.member.daemon.proxy}/api/v0/${path}`, { method: 'POST', body: body ?? null }, expected)
+  }
+
+  /** Calls the Kubo of the member directly. */
+  kubo(path: string, expected = '', body?: FormData): Promise<string> {
+    return this.#call(`${this.member.kubo.url}/api/v0/${path}`, { method: 'POST', body: body ?? null }, expected)
   }
 
   /** Calls port 9094. */

@@ -4,47 +4,67 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '../sim/random.ts'
+import { burstSteps } from './burst-steps.ts'
 import { CallError, Client, type Step, type World } from './client.ts'
 import type { Member } from './cluster.ts'
 import { mfsSteps } from './mfs-steps.ts'
+import { oddPinSteps } from './odd-pin-steps.ts'
 import { pinSteps, removeUnowed } from './pin-steps.ts'
+import { hourMs } from './product.ts'
 import { storeSteps } from './store-steps.ts'
 
+interface Count {
+  confirmed: number
+  /** While all members ran. */
+  failed: number
+  failedInFault: number
+}
+
 const pauseMsMax = 4_000
-/** The steps are dealt to the members anew, so that a long run tries many combinations. */
-const dealMs = 180_000
 const readinessMs = 150
+/** The other members may take this long to notice that one is back. */
+const afterFaultMs = 5_000
 /** Removals are as likely as new pins at about this many pins. */
 const pinsWanted = 12
 /** Content without a pin stays for an hour, so it may grow only slowly. */
 const unpinnedMax = { atStart: 30, perMinute: 15 }
+/** Uploads of many files that may have their pins at a time. */
+const batchesMax = 2
 
 export class Generator {
   /** By the name of the step. */
-  readonly counts = new Map<string, { confirmed: number; failed: number; lastFailure?: string }>()
+  readonly counts = new Map<string, Count>()
+  /** The first failure of such a step while all members ran. Tiny files need no slow link, so nothing excuses it. */
+  failedBurst: string | undefined
+  /** Leaves out the uploads without a pin, to which collections give way. */
+  sparesCollections = false
+  hasBursts = true
   readonly #steps: readonly Step[]
   readonly #world: World
   readonly #random: Random
+  readonly #say: (text: string) => void
   readonly #beganAt = Date.now()
   #stepsOf = new Map<Member, Step[]>()
+  #hasBadPins = false
   #nextCollection = Promise.withResolvers<Member>()
 
-  constructor(world: World, random: Random) {
+  constructor(world: World, random: Random, say: (text: string) => void) {
+    this.#say = say
     this.#world = world
     this.#random = random
-    this.#steps = [...storeSteps(world.cluster.kuboVersion), ...mfsSteps, ...pinSteps]
-    for (const { name } of this.#steps) this.counts.set(name, { confirmed: 0, failed: 0 })
+    this.#steps = [...storeSteps(world.cluster.kuboVersion), ...mfsSteps, ...pinSteps, ...burstSteps, ...oddPinSteps]
+    for (const { name } of this.#steps) this.counts.set(name, { confirmed: 0, failed: 0, failedInFault: 0 })
   }
 
   /** Returns when `isOver` and all running steps have ended. No pin is left that is not owed. */
-  async run(clientCount: number, isOver: () => boolean, say: (text: string) => void): Promise<void> {
+  async run(clientCount: number, isOver: () => boolean): Promise<void> {
     const clients = Array.from({ length: clientCount }, () => new Client(this.#world, this.#random.fork(), this.#anyMember(this.#random)))
-    this.#deal(say)
-    using _dealing = setInterval(() => this.#deal(say), dealMs)
     await Promise.all([this.#watchReadiness(isOver), ...clients.map(client => this.#work(client, isOver))])
   }
 
-  #deal(say: (text: string) => void): void {
+  /** Deals the steps to the members anew, so that a long run tries many combinations. */
+  deal({ hasBadPins }: { readonly hasBadPins: boolean }): void {
+    this.#hasBadPins = hasBadPins
     const random = this.#random
     const { members } = this.#world.cluster
     const stepsOf = new Map(members.map((member): [Member, Step[]] => [member, []]))
@@ -60,7 +80,7 @@ export class Generator {
       }
     }
     this.#stepsOf = stepsOf
-    for (const [{ name }, steps] of stepsOf) say(`${name} gets ${steps.map(step => step.name).join(', ')}`)
+    for (const [{ name }, steps] of stepsOf) this.#say(`${name} gets ${steps.map(step => step.name).join(', ')}`)
   }
 
   async #work(client: Client, isOver: () => boolean): Promise<void> {
@@ -73,6 +93,7 @@ export class Generator {
         client.member = collecting ?? this.#anyMember(random)
         if (collecting) await sleep(random.below(300))
       } else if (random.chance(0.15)) client.member = this.#anyMember(random)
+      if (client.member.upSince > Date.now()) client.member = this.#anyMember(random)
       for (let draws = 1; !isOver() && !(await this.#step(client)); draws++)
         if (draws % 10 === 0) client.member = await sleep(50, this.#anyMember(random))
       while (await removeUnowed(client));
@@ -85,8 +106,8 @@ export class Generator {
     for (; !isOver(); await sleep(readinessMs))
       for (const member of this.#world.cluster.members) {
         const answer = await fetch(`${member.restUrl}/health/ready`).catch(() => undefined)
-        await answer?.arrayBuffer()
-        if (answer?.ok) unready.delete(member)
+        await answer?.arrayBuffer().catch(() => {})
+        if (answer?.ok || member.upSince > Date.now()) unready.delete(member)
         else if (!unready.has(member)) {
           unready.add(member)
           this.#nextCollection.resolve(member)
@@ -104,28 +125,36 @@ export class Generator {
     if (step === undefined || count === undefined) return false
     client.step = step.name
     client.isCustomer = step.isForCustomers && random.chance(0.25)
+    const beganAt = Date.now()
     try {
       if (!(await step.run(client))) return false
       count.confirmed++
     } catch (error) {
       if (!(error instanceof CallError)) throw error
-      count.failed++
-      count.lastFailure = `at ${client.member.name}: ${error.message}`
+      if (!this.#world.cluster.wasWholeSince(beganAt - afterFaultMs)) count.failedInFault++
+      else {
+        count.failed++
+        if (step.family === 'burst') this.failedBurst ??= `${step.name}: ${error.message}`
+        this.#say(`${step.name} has failed at ${client.member.name}: ${error.message}`)
+      }
     }
     return true
   }
 
   #drawFamily(random: Random): Step['family'] | undefined {
-    const { pins, ledger } = this.#world
+    const { pins, ledger, batches } = this.#world
     const unpinned = [...ledger.debts].filter(({ reason }) => reason === 'stored without a pin').length
-    const hasRoom = unpinned < unpinnedMax.atStart + (unpinnedMax.perMinute * Math.min(Date.now() - this.#beganAt, 3_600_000)) / 60_000
+    const hasRoom = unpinned < unpinnedMax.atStart + (unpinnedMax.perMinute * Math.min(Date.now() - this.#beganAt, hourMs)) / 60_000
     const weights: readonly (readonly [Step['family'], number])[] = [
       ['upload', 15],
-      ['upload without a pin', hasRoom ? 20 : 0],
+      ['upload without a pin', hasRoom && !this.sparesCollections ? 20 : 0],
       ['mfs', 12],
       ['link', 20],
       ['pin', 25],
       ['restore', 25],
+      ['burst', this.hasBursts && batches.length < batchesMax ? 3 : 0],
+      ['bad pin', this.#hasBadPins ? 15 : 0],
+      ['manual pin', 5],
       ['removal', Math.round(45 * (pins.size / pinsWanted) ** 2)]
     ]
     let drawn = random.below(weights.reduce((sum, [, weight]) => sum + weight, 0))
@@ -133,6 +162,6 @@ export class Generator {
   }
 
   #anyMember(random: Random): Member {
-    return random.any(this.#world.cluster.members) as Member // A cluster has members.
+    return this.#world.cluster.anyRunning(random)
   }
 }

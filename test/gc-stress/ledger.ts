@@ -2,16 +2,17 @@
  * The model: what programs can count on. A *debt* is one reason for which content must be readable. It begins when a call is confirmed, and
  * ends before the call that gives it up is sent. So whatever is in doubt is not owed.
  */
+import type { Cid } from '../../src/types.ts'
 import type { Member } from './cluster.ts'
 import { type Content, partsOf } from './contents.ts'
 
 export interface Debt {
-  readonly reason: 'pinned' | 'restored' | 'stored without a pin' | 'in MFS'
+  readonly reason: 'pinned' | 'restored' | 'stored without a pin' | 'in MFS' | 'a partial pin' | 'a manual pin'
   readonly root: Content
   /** The own blocks of these are owed. */
   readonly parts: readonly Content[]
   /** The one Kubo that must have them, and where in its MFS. Without it, each block may be in any Kubo. */
-  readonly place?: { readonly member: Member; readonly path: string }
+  readonly place?: { readonly member: Member; readonly path?: string }
   /** Unix milliseconds. */
   readonly expiresAt?: number
 }
@@ -29,10 +30,13 @@ export interface Account {
   readonly history: { readonly at: number; readonly text: string }[]
 }
 
+const historyMax = 42
+
 export class Ledger {
   readonly debts = new Set<Debt>()
   readonly #contents = new Map<string, Content>()
   readonly #accounts = new Map<Content, Account>()
+  #touched = new Set<Cid>()
 
   /** The one object for this CID. */
   intern(content: Content): Content {
@@ -49,7 +53,19 @@ export class Ledger {
 
   note(root: Content, text: string): void {
     const event = { at: Date.now(), text }
-    for (const part of partsOf(root)) this.of(part).history.push(event)
+    for (const part of partsOf(root)) {
+      const { history } = this.of(part)
+      // The first events say where the content came from.
+      if (history.push(event) > historyMax) history.splice(2, 1)
+      this.#touched.add(part.cid)
+    }
+  }
+
+  /** The content that a call has begun or ended to work on since this was last asked. */
+  takeTouched(): ReadonlySet<Cid> {
+    const touched = this.#touched
+    this.#touched = new Set()
+    return touched
   }
 
   begin(debt: Debt): Debt {

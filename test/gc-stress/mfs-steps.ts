@@ -66,12 +66,13 @@ async function write(client: Client, folder: Folder): Promise<boolean> {
   const [name, fileBytes] = [world.newName('file'), random.between(100, random.pick([2_000, 20_000, 300_000]))]
   const path = `${folder.path}/${name}`
   await client.ipfs(`files/write?arg=${path}&create=true`, '', formOf(bytesOf(name, fileBytes)))
+  const readAt = Date.now()
   const cid = await cidAt(member, path)
   if (cid === undefined) throw new CallError('MFS is too busy to name the written file')
   // Kubo has made the CID. Without one, the loss is reported below, and the name stands in for it.
   const root = world.ledger.intern({ cid: (cid ?? name) as Cid, kind: 'file', name, fileBytes, treeBytes: fileBytes, links: [] })
   const debt = await client.record(root, async () => enter(client, folder, root, [root]))
-  if (cid === null) world.auditor.report(debt, root, 'its path leads to nothing')
+  if (cid === null) world.auditor.report(debt, root, 'its path leads to nothing', readAt)
   return true
 }
 
@@ -83,8 +84,10 @@ async function copy(client: Client, folder: Folder): Promise<boolean> {
   const root = client.chooseOwed(content => content.kind !== 'node' && isLinkable(content) && !folder.entries.has(content))
   if (root === undefined) return false
   using needed = ledger.use(partsOf(root))
-  const uploaded = partsOf(root).filter(part => (ledger.of(part).uploadedAt.get(member) ?? 0) > Date.now() - uploadMemoryMs)
-  const inMfs = [...ledger.debts].filter(({ place }) => place?.member === member)
+  // A kill may take the latest uploads from its memory.
+  const rememberedSince = Math.max(member.upSince, Date.now() - uploadMemoryMs)
+  const uploaded = partsOf(root).filter(part => (ledger.of(part).uploadedAt.get(member) ?? 0) > rememberedSince)
+  const inMfs = [...ledger.debts].filter(({ reason, place }) => reason === 'in MFS' && place?.member === member)
   await client.record(root, () => client.ipfs(`files/cp?arg=/ipfs/${root.cid}&arg=${folder.path}/${root.name}`))
   const local = [...uploaded, ...inMfs.flatMap(debt => (ledger.debts.has(debt) ? debt.parts : []))]
   enter(client, folder, root, needed.wereOwed() ? partsOf(root, part => local.includes(part)) : [])

@@ -1,5 +1,6 @@
 /** The steps that pin content by its CID, and that update, remove and restore pins. */
-import { CallError, type Client, type Pin, type Step } from './client.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CallError, type Client, ignoreCallError, type Pin, type Step } from './client.ts'
 import { type Content, partsOf } from './contents.ts'
 
 type Pinning = Parameters<Client['pin']>[1]
@@ -10,6 +11,7 @@ export const pinSteps: readonly Step[] = [
   pinStep('pin/add', (client, { cid }) => client.ipfs(`pin/add?arg=${cid}`, cid)),
   pinStep('pin/add without waiting', (client, { cid }) => client.ipfs(`pin/add?arg=${cid}&flotilla-wait=committed`, cid)),
   pinStep('remote pin', (client, root) => request(client, 'pins', root)),
+  { name: 'pin that is removed at once', family: 'pin', isForCustomers: false, run: pinBriefly },
   updateStep('pin/update', true, (client, old, { cid }) => client.ipfs(`pin/update?arg=${old.root.cid}&arg=${cid}`, cid), isOrdinary),
   updateStep('REST pin-update', false, (client, old, { cid }) => client.rest('POST', `pins/${cid}?pin-update=${old.root.cid}`, cid)),
   updateStep('remote replace', true, (client, old, root) => request(client, `pins/${old.requestId}`, root), hasRequest),
@@ -19,12 +21,12 @@ export const pinSteps: readonly Step[] = [
   { name: 'trash restore', family: 'restore', isForCustomers: false, run: restore }
 ]
 
-/** Removes a pin that is not owed: its call has failed, or its content is gone. Left alone, it might pause all collections. */
+/** Removes a pin that is not owed: its call has failed, or its content is gone. Left alone, such pins would pile up. */
 export async function removeUnowed(client: Client): Promise<boolean> {
-  const { pins, ledger } = client.world
+  const { cluster, pins, ledger } = client.world
   const pin = pins.values().find(({ debt }) => debt === undefined || !ledger.debts.has(debt))
   if (pin === undefined) return false
-  Object.assign(client, { step: 'cleanup', isCustomer: false })
+  Object.assign(client, { step: 'cleanup', isCustomer: false, member: cluster.anyRunning(client.random) })
   await client.unpin(pin, () => client.rest('DELETE', `pins/${pin.root.cid}?all=true`)).catch(ignoreCallError)
   return true
 }
@@ -89,6 +91,19 @@ function removalStep(name: string, call: (client: Client, pin: Pin) => Promise<u
   }
 }
 
+/** The member that is called holds the pin, and often collects just then. */
+async function pinBriefly(client: Client): Promise<boolean> {
+  const { ledger, pins, changing } = client.world
+  const root = client.chooseOwed(content => client.canPin(content))
+  if (root === undefined) return false
+  await client.pin(root, () => client.rest('POST', `pins/${root.cid}?user-allocations=${client.member.id}`, root.cid))
+  await sleep(client.random.pick([0, 0, 20, 200]))
+  const pin = pins.get(root)
+  if (pin && !changing.has(root) && !ledger.isNeeded(pin.debt))
+    await client.unpin(pin, () => client.rest('DELETE', `pins/${root.cid}?all=true`))
+  return true
+}
+
 async function restore(client: Client): Promise<boolean> {
   const { ledger, trash } = client.world
   const idle = trash.filter(one => client.canPin(one) && partsOf(one).every(part => ledger.of(part).users === 0))
@@ -127,11 +142,8 @@ function isOrdinary(pin: Pin): boolean {
   return !hasRequest(pin) && !pin.isRestored
 }
 
-function holders({ world, random }: Client): string {
+/** Two members, for `user-allocations`. */
+export function holders({ world, random }: Client): string {
   const ids = world.cluster.members.map(({ id }) => id)
   return [0, 1].flatMap(() => ids.splice(random.below(ids.length), 1)).join(',')
-}
-
-function ignoreCallError(error: unknown): void {
-  if (!(error instanceof CallError)) throw error
 }

@@ -1,6 +1,7 @@
 /** The steps that upload content, with or without a pin. */
 import type { Client, Step } from './client.ts'
 import { type Built, buildFile, buildParent, bytesOf, type Content, carOf, chunkBytes, formOf, partsOf, treeBytesOf } from './contents.ts'
+import { hourMs, minuteMs } from './product.ts'
 
 /** What a call sends, the root first. */
 export type Upload = readonly [Built, ...Built[]]
@@ -8,8 +9,6 @@ export type Upload = readonly [Built, ...Built[]]
 type Send = (client: Client, upload: Upload, isPinned: boolean) => Promise<string>
 
 export const addOptions = `cid-version=1&chunker=size-${chunkBytes}&progress=false`
-const hourMs = 3_600_000
-const minuteMs = 60_000
 
 const add: Send = (client, upload, isPinned) =>
   client.ipfs(`add?${addOptions}&pin=${isPinned}&wrap-with-directory=${upload.length > 1}`, upload[0].content.cid, filesOf(upload))
@@ -86,7 +85,7 @@ export function file({ world, random }: Client, bytesMax: number = random.pick([
   return { ...built, content: ledger.intern(built.content) }
 }
 
-export function filesOf(upload: Upload): FormData {
+export function filesOf(upload: readonly Built[]): FormData {
   const form = new FormData()
   for (const { content } of upload) if (content.kind === 'file') formOf(bytesOf(content.name, content.fileBytes), content.name, form)
   return form

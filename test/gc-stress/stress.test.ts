@@ -7,7 +7,7 @@ import { stress } from './stress.ts'
 // Exclusive: it fills two processors, and a collection that is starved gives way to the clients before it frees anything.
 
 test('members that collect all the time free garbage, and take nothing that a program can count on', { timeout: 600_000 }, async () => {
-  const findings = await stress({ seed: testSeed(), minutes: 0.6, collects: true, print: console.log })
+  const findings = await stress({ seed: testSeed(), minutes: 0.6, collects: true, isCalm: true, print: console.log })
 
   assert.deepEqual(findings, [])
 })
