@@ -6,6 +6,7 @@
  */
 import { z } from 'zod'
 import { ClusterError, isFault } from '../../../src/errors.ts'
+import { importDefaults, parseKuboSize } from '../../../src/kubo/import-settings.ts'
 import { parseKuboFlag } from '../commands/call.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
@@ -56,18 +57,18 @@ export function withImportOptions(command: string, query: string, settings: Impo
   const text = (name: string): string | undefined => values.get(name)?.[0] || undefined
   const flag = (name: string): boolean | undefined => parseKuboFlag(values.get(name)?.[0])
   const hashOption = command === 'block/put' ? 'mhtype' : 'hash'
-  const hash = text(hashOption) ?? settings.HashFunction ?? 'sha2-256'
+  const hash = text(hashOption) ?? settings.HashFunction ?? importDefaults.HashFunction
   if (command !== 'add') return changedQuery(query, [hashOption], [[hashOption, hash]])
   const version = text('cid-version') ?? settings.CidVersion ?? (hash.toLowerCase() === 'sha2-256' ? 0 : 1)
   const options = {
     hash,
     'cid-version': version,
     'raw-leaves': text('raw-leaves') ?? flag('raw-leaves') ?? settings.UnixFSRawLeaves ?? (Number(version) > 0 && !storesMetadata(values)),
-    chunker: text('chunker') ?? text('s') ?? settings.UnixFSChunker ?? 'size-262144',
+    chunker: text('chunker') ?? text('s') ?? settings.UnixFSChunker ?? importDefaults.UnixFSChunker,
     trickle: text('trickle') ?? text('t') ?? flag('trickle') ?? flag('t') ?? settings.UnixFSDAGLayout === 'trickle',
-    'max-file-links': text('max-file-links') ?? settings.UnixFSFileMaxLinks ?? 174,
-    'max-directory-links': text('max-directory-links') ?? settings.UnixFSDirectoryMaxLinks ?? 0,
-    'max-hamt-fanout': text('max-hamt-fanout') ?? settings.UnixFSHAMTDirectoryMaxFanout ?? 256
+    'max-file-links': text('max-file-links') ?? settings.UnixFSFileMaxLinks ?? importDefaults.UnixFSFileMaxLinks,
+    'max-directory-links': text('max-directory-links') ?? settings.UnixFSDirectoryMaxLinks ?? importDefaults.UnixFSDirectoryMaxLinks,
+    'max-hamt-fanout': text('max-hamt-fanout') ?? settings.UnixFSHAMTDirectoryMaxFanout ?? importDefaults.UnixFSHAMTDirectoryMaxFanout
   }
   const added = Object.entries(options).map(([name, value]) => [name, String(value)] as const)
   return changedQuery(query, [...Object.keys(options), 's', 't'], added)
@@ -95,9 +96,9 @@ function storesMetadata(options: ReturnType<typeof readQuery>): boolean {
 
 export function layoutOf(settings: ImportSettings): Layout {
   return {
-    thresholdBytes: bytesOf(String(settings.UnixFSHAMTDirectorySizeThreshold ?? '256KiB')),
-    estimation: settings.UnixFSHAMTDirectorySizeEstimation ?? 'links',
-    fieldOrder: settings.UnixFSPBNodeFieldOrder ?? 'links-first'
+    thresholdBytes: parseKuboSize(String(settings.UnixFSHAMTDirectorySizeThreshold ?? importDefaults.UnixFSHAMTDirectorySizeThreshold)),
+    estimation: settings.UnixFSHAMTDirectorySizeEstimation ?? importDefaults.UnixFSHAMTDirectorySizeEstimation,
+    fieldOrder: settings.UnixFSPBNodeFieldOrder ?? importDefaults.UnixFSPBNodeFieldOrder
   }
 }
 
@@ -117,10 +118,4 @@ export function unshardedFolders(thresholdBytes: number): (path: string, cid: st
       'the Kubo of this peer does not answer, and those of the other members could give a folder of this size another CID: try again later, or give all Kubos the same Import settings'
     throw new ClusterError({ code: 'kubo_unreachable' }, message)
   }
-}
-
-/** A size as Kubo reads it, such as `256KiB` or `1 MB`. Kubo does not start with any other text. */
-function bytesOf(size: string): number {
-  const [, digits = '0', prefix = '', binary] = /^([\d.]+)\s*(?:([kmgtpe])(i)?)?/.exec(size.toLowerCase().replaceAll(',', '')) ?? []
-  return Math.floor(Number(digits) * (binary ? 1_024 : 1_000) ** ' kmgtpe'.indexOf(prefix))
 }
