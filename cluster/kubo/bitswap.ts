@@ -1,11 +1,10 @@
 /** The blocks that Kubo waits for, and how to hand it one of them. */
 import { z } from 'zod'
-import { partsOf } from '../../src/blocks/cids.ts'
 import type { Block } from '../../src/blocks/types.ts'
-import { hashNameOf } from '../../src/blocks/verify.ts'
 import { refused } from '../../src/errors.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { BlockGate, GateOptions } from './block-gate.ts'
+import { putPathOf } from './blocks.ts'
 import type { Transport } from './transport.ts'
 
 const wantlist = z.object({ Keys: z.array(z.object({ '/': z.string() })).nullish() })
@@ -42,10 +41,7 @@ export class Bitswap {
   async supply({ cid, bytes }: Block, { purpose, signal }: GateOptions): Promise<void> {
     using admitted = await this.#gate.admit([{ cid, bytes }], { purpose, signal })
     if (admitted.blocks.length === 0) throw refused('it was taken down')
-    const { codec, hash, digest } = partsOf(cid)
-    const format = cid.startsWith('Qm') ? 'format=v0' : `cid-codec=${codec}`
-    const path = `block/put?${format}&mhtype=${hashNameOf(hash)}&mhlen=${digest.length}&allow-big-block=true`
     using limit = new AbortScope([signal], { ms: putMs })
-    await this.#transport.bytes(path, { file: [bytes], bytesMax: answerBytesMax, signal: limit.signal })
+    await this.#transport.bytes(putPathOf(cid), { file: [bytes], bytesMax: answerBytesMax, signal: limit.signal })
   }
 }

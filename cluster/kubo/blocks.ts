@@ -1,14 +1,15 @@
 /** Single blocks in Kubo, the blocks below one, and signed IPNS records. */
 import { z } from 'zod'
 import { carHeader } from '../../src/blocks/car.ts'
+import { partsOf } from '../../src/blocks/cids.ts'
 import { sectionHead } from '../../src/blocks/sections.ts'
-import { isEmptyBlock } from '../../src/blocks/verify.ts'
-import { isFault } from '../../src/errors.ts'
+import { hashNameOf, isEmptyBlock } from '../../src/blocks/verify.ts'
+import { isFault, tryParse } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockFaultOf } from './block-faults.ts'
-import { KuboError, type Transport } from './transport.ts'
+import { KuboError, ResponseTooLong, type Transport } from './transport.ts'
 
 /** Time for a block to arrive from other nodes. */
 const blockMs = 60_000
@@ -48,6 +49,25 @@ export class Blocks {
     // Bitswap would never bring an empty block.
     if (!isOffline && isEmptyBlock(cid)) return Promise.resolve(new Uint8Array())
     return this.#transport.bytes(`block/get?arg=${cid}${isOffline ? '&offline=true' : ''}`, { bytesMax, signal: deadline(ms, signal) })
+  }
+
+  /**
+   * Pins a stored block recursively and without a name, by storing it again. Unlike `pin/add`, this neither reads nor fetches what the
+   * block links to.
+   *
+   * @returns `false` if the block is too large for that or has an unknown hash function, or if Kubo does not allow these commands
+   */
+  async pinWithoutLinks(cid: Cid, { signal }: Abortable): Promise<boolean> {
+    const path = tryParse(() => putPathOf(cid))
+    if (path === undefined) return false
+    try {
+      const bytes = await this.get(cid, { bytesMax: callBytes, isOffline: true, signal })
+      await this.#transport.bytes(`${path}&pin=true`, { file: [bytes], bytesMax: answerBytesMax, signal })
+      return true
+    } catch (error) {
+      if (error instanceof ResponseTooLong || (error instanceof KuboError && !error.hasCommandFailed)) return false
+      throw error
+    }
   }
 
   /** The bytes of a block. Fetches it like {@link get}. */
@@ -155,6 +175,13 @@ export class Blocks {
       return Buffer.from(this.#transport.parse(Buffer.from(answer).toString(), routingValue).Extra, 'base64')
     }
   }
+}
+
+/** The call that stores a block under exactly this CID. @throws ClusterError `invalid` if its hash function is unknown */
+export function putPathOf(cid: Cid): string {
+  const { codec, hash, digest } = partsOf(cid)
+  const format = cid.startsWith('Qm') ? 'format=v0' : `cid-codec=${codec}`
+  return `block/put?${format}&mhtype=${hashNameOf(hash)}&mhlen=${digest.length}&allow-big-block=true`
 }
 
 /** Kubo has `name/put` and `name/get` since 0.40. Older versions answer 404, and do the same by `routing/put` and `routing/get`. */

@@ -28,8 +28,6 @@ export interface NameOptions extends Abortable {
 
 /** The cached version of Kubo may be this old. Kubo may be replaced at any time. */
 const versionMs = 10_000
-/** The first version of Kubo whose `add` takes a name for the pin. */
-const namedUploads = '0.37.0'
 
 export class PinNames {
   readonly #parts: PinNamesParts
@@ -44,13 +42,6 @@ export class PinNames {
   async areHidden(options: Abortable): Promise<boolean> {
     const version = await this.#currentVersion(options)
     return isAtLeast(version, oldestKubo) !== false && isAtLeast(version, oldestCompleteKubo) !== true
-  }
-
-  /** The name of the pin that Kubo has just made for an upload. `null` if there is none. */
-  async ofUpload(cid: Cid, options: Abortable): Promise<string | null> {
-    const canBeNamed = isAtLeast(await this.#currentVersion(options), namedUploads) !== false
-    const pin = { cid, mode: 'recursive' } as const
-    return canBeNamed ? this.nameOf(pin, options) : this.#parts.kubo.nameOf(pin, { isLikely: true, signal: options.signal })
   }
 
   /** Like `Kubo.nameOf` for a pin that Kubo probably has, but right on every version of Kubo. */

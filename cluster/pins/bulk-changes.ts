@@ -16,9 +16,9 @@ import { encodeOperation, type PinOperation, type SingleChange, type SingleOutco
 import type { Pinset } from '../state/pinset.ts'
 import { type CallPart, callChangesMax, hashBytes, isMarkedDone } from '../state/tables/calls.ts'
 import type { Quota } from '../state/tables/tokens.ts'
-import { entryMax, inEntries, isFull } from './entries.ts'
+import { attemptsMax, entryMax, inEntries, isFull } from './entries.ts'
 import { hasQuota } from './pin-hooks.ts'
-import { attemptsFor, type Pins, type PinsParts, type Prepared } from './pins.ts'
+import type { Pins, PinsParts, Prepared } from './pins.ts'
 
 export interface BulkChangesParts extends Pick<PinsParts, 'agreedTimeMs' | 'time' | 'clock' | 'requireState' | 'hooks'> {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
@@ -198,7 +198,7 @@ export class BulkChanges {
           const result = results[at] ?? 'conflict'
           if (typeof result !== 'string') await fail(one, result.error)
           else if (result !== 'conflict') end(one, { isDone: true, isRepeated: result === 'repeated' })
-          else if (attempt < attemptsFor(ready)) again.push(one)
+          else if (attempt < attemptsMax) again.push(one)
           else
             await fail(one, new ClusterError({ code: 'conflict' }, `pin ${one.item.cid} was changed by others ${attempt} times meanwhile`))
         }

@@ -1,11 +1,17 @@
-/** How many changes of pins fit into one log entry. */
-import { isFault } from '../../src/errors.ts'
-import type { Pin } from '../../src/types.ts'
+/** How many changes of pins fit into one log entry, and how often one is proposed. */
+import { ClusterError, isFault } from '../../src/errors.ts'
+import type { Cid, Pin } from '../../src/types.ts'
 import { type SingleChange, usesTrash } from '../state/operations.ts'
 
 /** Changes in one log entry. They fit into one transaction of etcd, or into two if each also writes a row of the trash. */
 export const entryMax = 124
 const entryBytesMax = 192 << 10
+
+/**
+ * Another call may change the pin after it was read, and the change is then tried again. Each conflict means that another change was agreed,
+ * so the limit only ends a call that others overtake without a pause.
+ */
+export const attemptsMax = 2_000
 
 interface SizedChange {
   readonly operation: SingleChange
@@ -73,4 +79,8 @@ export function approximateBytes({ name, allocations, metadata, origins }: Pin):
 /** Whether a proposal has failed because etcd is full. */
 export function isFull(error: unknown): boolean {
   return isFault(error, 'overloaded') && error.fault.isFull === true
+}
+
+export function tooManyConflicts(cid: Cid): ClusterError {
+  return new ClusterError({ code: 'conflict' }, `pin ${cid} was changed by others ${attemptsMax} times while this change was tried`)
 }

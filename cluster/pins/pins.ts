@@ -9,7 +9,6 @@ import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
 import {
   chosenPeersOf,
   combinedFactors,
-  hasRequests,
   isStaged,
   ownRequests,
   type PeerChoice,
@@ -32,10 +31,12 @@ import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/tables/trash.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
+import { attemptsMax, tooManyConflicts } from './entries.ts'
 import { placed, withHolders } from './holders.ts'
+import { MergedUploads } from './merged-uploads.ts'
 import { agreeInOrder, type Change, type Decision, type OrderedEntryParts, type Outcome } from './ordered-entry.ts'
 import { inheritedChoice, keepingOperatorChoice, withChoice } from './peer-choice.ts'
-import type { Addition, DenialHook, PinHooks, RemovalCause } from './pin-hooks.ts'
+import { type Addition, type DenialHook, hasQuota, type PinHooks, type RemovalCause } from './pin-hooks.ts'
 import {
   asSeen,
   capped,
@@ -73,7 +74,7 @@ export interface PinsParts {
   readonly candidates: () => readonly Candidate[]
   /** See `CompleteHolders.of`. */
   readonly completeHolders: (pin: Pin) => Promise<readonly PeerId[]>
-  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
+  readonly tracker: Pick<Tracker, 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly uploads: Uploads
   /** See `sets.ts`. Without it, no set waits for another. */
   readonly areMembersNear?: () => boolean
@@ -102,11 +103,6 @@ export interface PinsSettings {
   readonly replicationMax: number
 }
 
-/** Another call may change the pin after it was read. The change is then tried again, at most this often in all. */
-const attemptsMax = 8
-/** A pin with several owners gets more attempts. Each conflict means that the change of another peer was agreed. */
-const sharedAttemptsMax = 2_000
-
 /** Expired pins that a call under a quota looks at. */
 const expiredMax = 200
 
@@ -118,6 +114,7 @@ export class Pins {
   readonly #uploadParts: UploadParts
   /** After a conflict, changes of one pin through this peer wait for each other, because all but one would be conflicts again. */
   readonly #locks = new Mutexes<Cid>()
+  readonly #merged: MergedUploads
   /** What an operation without a row in the trash removes, for the event that follows once it is agreed. */
   readonly #untrashed = new WeakMap<PinOperation, { readonly count: number; readonly author: Author | undefined }>()
   /** For each replaced pin that a customer was told of, the same with what the customer must not see. A rollback restores that. */
@@ -134,6 +131,7 @@ export class Pins {
       hooks: parts.hooks,
       rowsMax: parts.rowsMax
     }
+    this.#merged = new MergedUploads({ pinset: parts.pinset, entries: this.#entryParts.entries, locks: this.#locks })
   }
 
   async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
@@ -147,8 +145,10 @@ export class Pins {
     this.#parts.requireState()
     if (call.expireInMs !== undefined || call.expireAt) await this.#parts.time.awaitClocks({ signal })
     // The size is looked up once for all attempts, because Kubo may take seconds.
-    const size = scope === undefined || call.version === -1 ? null : await this.#sizeOf(cid, call)
-    return this.#change<AgreedPin>(cid, { scope, signal, turn, isRemoval: false }, async before => {
+    const size = scope === undefined ? null : await this.#sizeOf(cid, call)
+    // A quota is a condition of a whole entry, and a version one of the stored pin.
+    const isMergeable = call.isUploaded === true && call.version === undefined && !(scope && hasQuota(scope))
+    const decide = async (before: Pin | undefined): Promise<Decision<AgreedPin>> => {
       const prepared = await this.#preparePin(cid, call, { before, size })
       const { operation } = prepared
       const answer = (version: number) => {
@@ -159,7 +159,11 @@ export class Pins {
       }
       const onChecked = () => operation.type === 'pin' && call.onChecked?.(operation.pin, before)
       return { ...prepared, answer, onChecked }
-    })
+    }
+    using entered = isMergeable ? this.#merged.enter(cid) : undefined
+    // A root behind others is agreed in their batch, because it may not overtake them.
+    if (entered?.isContended && turn?.isFirst !== false) return await this.#merged.agree(cid, decide, { signal })
+    return await this.#change(cid, { scope, signal, turn, isMergeable, isRemoval: false }, decide)
   }
 
   /**
@@ -381,7 +385,7 @@ export class Pins {
   /** Reads the pin, decides, and has the change agreed. If the pin was changed in between, starts again. */
   async #change<Answer>(
     cid: Cid,
-    call: Omit<Change<Answer>, 'decide'>,
+    call: Omit<Change<Answer>, 'decide'> & { readonly isMergeable?: boolean },
     decide: (before: Pin | undefined) => Promise<Decision<Answer>>
   ): Promise<Answer> {
     const { pinset, requireState } = this.#parts
@@ -406,11 +410,11 @@ export class Pins {
       const { status, decision, index } = outcome
       if (status === 'done') return decision.answer(index)
       if (status === 'overtaken' && call.isRemoval) overtaken = () => decision.answer(index)
-      if (attempt >= attemptsFor(decision))
-        throw new ClusterError({ code: 'conflict' }, `pin ${cid} was changed by others ${attempt} times while this change was tried`)
+      if (attempt >= attemptsMax) throw tooManyConflicts(cid)
       // A batch is tried again as a whole, once. Only the first root of a call takes a lock, or two calls could wait for each other.
       if (isLocked || (attempt === 1 && turn?.isFirst === false)) continue
       await turn?.whenFirst()
+      if (call.isMergeable) return await this.#merged.agree(cid, decide, { signal })
       locks.use(await this.#locks.lock(cid, { signal }))
       isLocked = true
     }
@@ -633,9 +637,4 @@ function additionOf(
     : before?.mode === 'direct' && mode === 'recursive'
       ? { ...addition, replaces: addition.cid, drops: undefined }
       : undefined
-}
-
-/** How often a change is tried. Many owners may change one pin, and many calls may share one quota. */
-export function attemptsFor({ before, addition }: Pick<Prepared, 'before' | 'addition'>): number {
-  return addition !== undefined || (before !== undefined && hasRequests(before)) ? sharedAttemptsMax : attemptsMax
 }

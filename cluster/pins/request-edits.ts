@@ -77,6 +77,9 @@ const smallBytes = 512
 const largeBytesMax = 2 * ownerBytesMax
 export const pinBytesMax = 1 << 20
 
+/** A request that is further ahead has its time from a wrong clock, or from an import. */
+const momentMs = 1_000
+
 /** @throws ClusterError `invalid`, `refused`, `conflict`, `not_pinned` */
 export function pinned(call: PinCall, context: PinContext): PinEdit {
   const { cid, before, source, size, isListed } = context
@@ -403,9 +406,9 @@ function asked(
   }
 }
 
-/** A rollback knows its request by the time, so a renewal never has the time of the request that it replaces. */
+/** A rollback knows its request by the time, so each of the renewals within a moment is later than the request that it replaces. */
 function timeOfRequest(wallMs: number, old: PinRequest | undefined): number {
-  return wallMs === old?.created ? wallMs + 1 : wallMs
+  return old !== undefined && old.created >= wallMs && old.created < wallMs + momentMs ? old.created + 1 : wallMs
 }
 
 function requireValidExpiry(expireAt: number, { nowMs, isRelative }: { readonly nowMs: number; readonly isRelative: boolean }): void {

@@ -1,5 +1,5 @@
 /**
- * Completes the pins that `block/put` and `dag/put` make without following links. Such a copy would count as complete, so the members that
+ * Completes the roots of `block/put` and `dag/put`, which are pinned without following links. Such a copy would count as complete, so the members that
  * have the linked blocks could collect them. And Kubo collects nothing while a pin lacks a block with links.
  */
 import type { ContentApi } from '../../src/api/gateway.ts'

@@ -1,19 +1,23 @@
 /**
- * The steps of an upload in order, from the moment at which this peer's Kubo has stored and pinned a root. ARCHITECTURE.md has the way
+ * The steps of an upload in order, from the moment at which this peer's Kubo has stored a root. ARCHITECTURE.md has the way
  * from the socket to here. Concurrent uploads take each step together, as a set.
  *
  * | step | the set shares | code |
  * |---|---|---|
  * | 1. join a set | its start | `sets.ts` |
- * | 2. adopt Kubo's pin | a lookup in Kubo, and a write of records | `tracker/ownership.ts` |
+ * | 2. pin it in this Kubo | a write of records, and a `pin/add` | `tracker/ownership.ts` |
  * | 3. check the pin, and choose its holders | the holders | `pins.ts` |
  * | 4. offer the blocks | a transfer to each holder | `pipeline/small-uploads.ts` |
  * | 5. agree, while the blocks travel | a log entry | `shared-entries.ts` |
  * | 6. each holder looks the root up, and pins it | a `pin/add` | `tracker/executor.ts`, `tracker/pin-batches.ts` |
  * | 7. the caller waits for the copies | a poll of each holder | `copies/wait.ts`, `copies/shared-polls.ts` |
  */
+
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
+import { isRaw } from '../../src/blocks/cids.ts'
+import { ClusterError } from '../../src/errors.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
+import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import type { Tracker } from '../tracker/tracker-api.ts'
 import type { PinHooks } from './pin-hooks.ts'
@@ -22,6 +26,10 @@ import type { PinSets } from './sets.ts'
 export interface Uploads {
   /** See `unchecked-uploads.ts`. */
   completeUnchecked(cid: Cid, options: { readonly isOfCustomer: boolean } & Abortable): Promise<void>
+  /** See `Blocks.pinWithoutLinks`. */
+  pinWithoutLinks(cid: Cid, options: Abortable): Promise<boolean>
+  /** See `Kubo.missing`. */
+  lacksBlock(cid: Cid, options: Abortable): Promise<boolean>
   /** See `Arrivals.noteUpload`. */
   noteArrival(pin: Pin): Promise<void>
   /** The members that have received blocks of an upload while it arrived. */
@@ -33,8 +41,9 @@ export interface Uploads {
 
 export interface UploadParts {
   readonly sets: Pick<PinSets, 'join'>
-  readonly tracker: Pick<Tracker, 'adopt' | 'reconcile' | 'retain' | 'keep'>
+  readonly tracker: Pick<Tracker, 'reconcile' | 'retain' | 'keep'>
   readonly uploads: Uploads
+  readonly clock: Pick<Clock, 'every'>
   readonly hooks: () => Pick<PinHooks, 'quotas'>
   /** Decides the pin, and has it agreed. */
   readonly pin: (cid: Cid, call: UploadCall) => Promise<AgreedPin>
@@ -47,9 +56,12 @@ export interface UploadCall extends PinCall {
   readonly onChecked?: (pin: Pin, before: Pin | undefined) => void
 }
 
+/** Kubo reports the progress of a pin twice a second. */
+const stallMs = 2_000
+
 export async function pinUpload(parts: UploadParts, cid: Cid, call: PinCall): Promise<AgreedPin> {
   const { sets, tracker, uploads } = parts
-  const { name, scope, turn, signal } = call
+  const { scope, turn } = call
   // Until its pin is agreed, this Kubo has the only copy, and no operation may remove it.
   const retained = tracker.retain(cid)
   const settle = async (): Promise<void> => {
@@ -63,10 +75,7 @@ export async function pinUpload(parts: UploadParts, cid: Cid, call: PinCall): Pr
     using set = await sets.join('uploads', cid, { isBrief: isSmall })
 
     // Step 2.
-    const isPinned = await tracker.adopt(cid, name, call.uploadBegan)
-    // An unpin of the same CID has come in between, and a garbage collection may have too. So the upload fails unless Kubo pins it again.
-    if (!isPinned && call.version !== -1) await tracker.keep({ cid, mode: 'recursive', name: name ?? '' }, call)
-    if (call.isUnchecked) await uploads.completeUnchecked(cid, { isOfCustomer: scope !== undefined, signal })
+    await pinInKubo(parts, cid, call, { isSmall })
 
     // Steps 3 to 5. The holders take step 6 when they apply the entry.
     const pin = await parts.pin(cid, { ...call, placedBy: isSmall ? set.first : undefined, onChecked: uploads.offer })
@@ -77,5 +86,47 @@ export async function pinUpload(parts: UploadParts, cid: Cid, call: PinCall): Pr
     // While an earlier root of the call may fail, this one may be rolled back, so Kubo has to keep its pin.
     if (turn?.isFirst === false) turn.defer(settle)
     else await settle()
+  }
+}
+
+/** It also ends with the call of a root whose agreement is not aborted, because Kubo may have to wait for a block. */
+async function pinInKubo(parts: UploadParts, cid: Cid, call: PinCall, { isSmall }: { readonly isSmall: boolean }): Promise<void> {
+  const { tracker, uploads } = parts
+  const { name = '', scope, isUnchecked, isComplete, turn, signal } = call
+  using limit = new AbortScope([signal, turn?.signal])
+  if (isUnchecked) await uploads.completeUnchecked(cid, { isOfCustomer: scope !== undefined, signal: limit.signal })
+  // As with one Kubo, the linked blocks may follow later, and appending to a chain does not read all of it.
+  const pinWithoutLinks = isUnchecked && !isRaw(cid) ? (options: Abortable) => uploads.pinWithoutLinks(cid, options) : undefined
+  // Kubo has announced the root when it stored it.
+  const pin = { cid, mode: 'recursive', name: pinWithoutLinks ? '' : name, isQuiet: true } as const
+  using watch = isComplete ? watchForLoss(parts, cid, limit) : undefined
+  await tracker.keep(pin, { upload: { isSmall, pinWithoutLinks, onProgress: watch?.onProgress }, signal: limit.signal })
+}
+
+/**
+ * Aborts a stalled pin of content that was complete, if a garbage collection of Kubo's own has taken a block. Kubo would otherwise search
+ * for that block with its pin lock held, and the next collection would have all pins wait.
+ */
+function watchForLoss({ uploads, clock }: UploadParts, cid: Cid, limit: AbortScope): Disposable & { readonly onProgress: () => void } {
+  const ended = new AbortController()
+  let hasProgressed = false
+  let isChecking = false
+  const check = async (): Promise<void> => {
+    isChecking = true
+    // If Kubo does not say, the pin has its own timeout.
+    const isLost = await uploads.lacksBlock(cid, ended).catch(() => false)
+    if (isLost) limit.abort(new ClusterError({ code: 'timeout' }, `Kubo has lost a block of ${cid} before it was pinned`))
+    isChecking = false
+  }
+  const timer = clock.every(stallMs, () => {
+    if (!hasProgressed && !isChecking) void check()
+    hasProgressed = false
+  })
+  return {
+    onProgress: () => (hasProgressed = true),
+    [Symbol.dispose]() {
+      timer[Symbol.dispose]()
+      if (isChecking) ended.abort()
+    }
   }
 }

@@ -127,7 +127,7 @@ export class GarbageCollector {
     const pending = await this.#waitForUnpins(limit)
     using announced = new DisposableStack()
     using held = new DisposableStack()
-    const leased: readonly LeaseKind[] = retention ? ['unpinned', 'import', 'mfs'] : ['mfs']
+    const leased: readonly LeaseKind[] = retention ? ['unpinned', 'import', 'mfs'] : ['import', 'mfs']
     const drain = async (): Promise<void> => {
       await retention?.prepare(limit)
       announced.defer(() => spareBlock.renew())

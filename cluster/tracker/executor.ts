@@ -7,6 +7,7 @@ import { isFault } from '../../src/errors.ts'
 import { type Clock, sleepUnlessWoken } from '../../src/runtime/clock.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Mutexes } from '../../src/runtime/mutexes.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode } from '../../src/types.ts'
 import { blockFaultOf } from '../kubo/block-faults.ts'
@@ -25,9 +26,9 @@ import type { PinUpdates } from './pin-updates.ts'
 import { type FetchOptions, fetchPipelined, type Pipelines } from './pipelined-fetch.ts'
 import type { Prefetcher } from './prefetch/prefetcher.ts'
 import type { Queue } from './queue/queue.ts'
-import { type CopyRecord, eitherName, isManualPin, isName, type Records } from './records.ts'
+import { type CopyRecord, eitherName, isName, type Records } from './records.ts'
 import { type BlockRepairer, describeStuck, type StuckBlock } from './scrub/block-repairer.ts'
-import type { Wanted } from './tracker-api.ts'
+import type { KeepOptions, Wanted } from './tracker-api.ts'
 
 /** One run of an operation. It changes the operation only by reporting events to the scheduler. */
 export interface Attempt {
@@ -87,7 +88,7 @@ export interface ExecutorSettings {
   readonly needsProgress?: boolean | undefined
 }
 
-interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'>, Pick<LookupOptions, 'isLikely'> {
+interface PinOptions extends Pick<Attempt, 'signal' | 'waiter'>, Pick<LookupOptions, 'isLikely'>, Pick<KeepOptions, 'upload'> {
   /** Whether a pin that Kubo has of this CID was made for the cluster. */
   readonly isOurs: boolean
   /** The name that the cluster gave that pin, if it is known. A pin with another name is manual. */
@@ -117,6 +118,8 @@ export class Executor {
   readonly lookups: Lookups
   readonly batches: PinBatches
   readonly offered: OfferedPins
+  /** Held while a CID is pinned without an operation. A second `pin/add` would remove that pin to make it again. */
+  readonly locks = new Mutexes<Cid>()
   /** CIDs that Kubo should not announce when it pins them. */
   readonly unannounced = new Recent<Cid, true>(1_000)
   /** CIDs that were unpinned, and stay ours only because Kubo may still complete an interrupted pin. The next attempt removes the entry. */
@@ -155,6 +158,7 @@ export class Executor {
     attempt.report({ type: 'calling' })
     // An aborted `pin/add` goes on for a moment, and would remove the pin of this attempt to make it again (see `Kubo.pin`).
     if (attempt.operation().followsPin) await clock.sleep(abortGraceMs, { signal })
+    await this.locks.whenFree(cid, { signal })
     const before = await this.#readRecord(attempt, cid)
     if (pin.origins.length > 0 && !(await kubo.hasPin(pin, { signal }))) await this.connect(pin.origins, { signal })
     const predecessor = pin.pinUpdate && !before?.isPinned ? await this.#parts.updates.predecessorOf(pin, { signal }) : undefined
@@ -174,7 +178,7 @@ export class Executor {
     const onProgress = (progress: FetchProgress) => attempt.report({ type: 'progress', progress })
     let held: { readonly mode: PinMode; readonly name?: string }
     try {
-      const isOurs = before?.isOurs || attempt.operation().isAdopted
+      const isOurs = before?.isOurs ?? false
       const isOld = this.#announcements.isOld({ timestamp: pin.timestamp, attempts: attempt.operation().attempts })
       const isQuiet = this.unannounced.get(cid) ?? false
       const size = () => attempt.operation().size
@@ -193,7 +197,7 @@ export class Executor {
       held = { mode: 'recursive' }
     }
     if (before?.isDamaged && isDamage(before.errorCode)) await this.#repair(attempt, { ...pin, mode: held.mode }, before.error)
-    // Records of earlier versions have no name, and neither has that of an upload which came during this attempt.
+    // Records of earlier versions have no name.
     let knownName = givenName ?? record?.name
     // An old Kubo does not report the name, and listing all names for each pin would take too long.
     if (knownName === undefined && held.name === '' && name !== '' && (await names.areHidden({ signal })))
@@ -201,14 +205,13 @@ export class Executor {
     // A newer version of the pin may arrive while the record is written. Write it again then.
     for (let written: Wanted | null = null; attempt.isCurrent() && attempt.operation().pin !== written;) {
       written = attempt.operation().pin
-      const isOurs = record?.isOurs || this.#settings.takesOver || attempt.operation().isAdopted
+      const isOurs = record?.isOurs || this.#settings.takesOver
       const after = {
         ...this.newRecord(held.mode),
         isOurs,
         isPinned: true,
         version: (written ?? pin).version,
-        name: knownName ?? held.name,
-        ...(!isOurs && isManualPin(record) && { timestamp: record.timestamp })
+        name: knownName ?? held.name
       }
       // Kubo has the pin, so a waiting client need not wait for the disk.
       await records.writeLater([{ cid, before: record, after }])
@@ -251,11 +254,12 @@ export class Executor {
 
   /** @param missingMs when Kubo last reported that it lacks the pin, on the monotonic clock */
   async #add(pin: NamedPin, missingMs: number, options: PinOptions): Promise<void> {
-    const { signal, waiter, predecessor } = options
+    const { signal, waiter, predecessor, upload } = options
+    if (await upload?.pinWithoutLinks?.({ signal })) return
     const { kubo, queue, updates, clock } = this.#parts
-    const pipelines = pin.mode === 'recursive' ? this.#parts.pipelines?.() : undefined
-    const offer = await this.offered.take(pin.cid, { signal })
-    const isOffered = offer === true
+    const pipelines = pin.mode === 'recursive' && upload === undefined ? this.#parts.pipelines?.() : undefined
+    const offer = upload ? undefined : await this.offered.take(pin.cid, { signal })
+    const isOffered = upload?.isSmall ?? offer === true
     const announced = pipelines?.takeAnnounced(pin.cid)
     this.#adding.add(pin.cid)
     try {
@@ -314,7 +318,7 @@ export class Executor {
     const { cid } = attempt.operation()
     const before = await this.#readRecord(attempt, cid)
     if (before === undefined) return 'done'
-    if (!(before.isOurs || attempt.operation().isAdopted)) {
+    if (!before.isOurs) {
       // A manual pin stays in Kubo, and no longer counts as a copy of the cluster.
       if (before.version > 0 || before.error !== '') await this.#write(attempt, before, { ...before, ...this.#released })
       return 'done'
@@ -439,7 +443,6 @@ export class Executor {
     signal.throwIfAborted()
     this.interrupted.delete(cid)
     if (!isReplaced) return record
-    attempt.report({ type: 'learned', facts: { isAdopted: false } })
     const manual = this.#asManual(record)
     await this.#write(attempt, record, manual)
     signal.throwIfAborted()

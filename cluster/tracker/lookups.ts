@@ -32,7 +32,7 @@ export class Lookups {
   readonly #directPins: DirectPins
   /** The oldest first. A failed lookup is `null`. */
   readonly #early = new Map<Cid, Promise<LookupResult | null>>()
-  /** Recursive pins that an upload has just found, and that no operation can have removed since. */
+  /** Recursive pins that an upload has just made, and that no operation can have removed since. */
   readonly #uploaded = new Map<Cid, LookupResult>()
 
   constructor(parts: LookupsParts) {
@@ -55,7 +55,7 @@ export class Lookups {
     this.#uploaded.delete(cid)
   }
 
-  /** Lets the operation of an upload reuse its lookup. Call {@link invalidate} once an unpin may begin. */
+  /** Lets the operation of an upload do without a lookup. Call {@link invalidate} once an unpin may begin. */
   noteUploaded(cid: Cid, { name, askedMs }: { readonly name: string; readonly askedMs: number }): void {
     this.#uploaded.set(cid, { recursive: name, direct: null, askedMs, tookMs: 0 })
   }

@@ -42,8 +42,6 @@ export interface Operation extends Facts {
 
 /** What is learned about a CID while its operation exists. Facts never change the state. */
 interface Facts {
-  /** An upload has made Kubo's pin for the cluster, so it is ours whatever the record says. */
-  readonly isAdopted: boolean
   /** The CID had no operation in memory before, nor a deferred one, so it may be counted as an evicted failure. False once its record was read. */
   readonly mayBeEvicted: boolean
   /** What Kubo has lost of the pin. Empty if nothing is known to be missing. */
@@ -77,7 +75,7 @@ export interface Running {
 }
 
 /** What the record of a CID says about earlier attempts, and since when an unpin has been deferred. */
-export type History = Partial<Pick<Operation, 'error' | 'errorCode' | 'attempts' | 'sinceMs'>>
+export type History = Partial<Pick<Operation, 'error' | 'errorCode' | 'attempts' | 'sinceMs' | 'followsPin'>>
 
 export type OperationEvent =
   | { readonly type: 'want'; readonly pin: Wanted }
@@ -190,7 +188,7 @@ function advanceAttempt(operation: Operation, state: Running, event: OperationEv
 }
 
 function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, history: History, context: Context): Operation {
-  const { error = '', errorCode, attempts = 0, sinceMs = context.monotonicMs } = history
+  const { error = '', errorCode, attempts = 0, sinceMs = context.monotonicMs, followsPin = false } = history
   const operation: Operation = {
     cid,
     pin: pin && slim(pin),
@@ -200,7 +198,8 @@ function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, h
     errorCode,
     attempts,
     interruptions: 0,
-    followsPin: replaced !== undefined && (replaced.followsPin || replaced.state.name === 'pinning' || replaced.interruptions > 0),
+    followsPin:
+      followsPin || (replaced !== undefined && (replaced.followsPin || replaced.state.name === 'pinning' || replaced.interruptions > 0)),
     isPriority: false,
     isLarge: false,
     progress: null,
@@ -208,7 +207,6 @@ function create(cid: Cid, pin: Wanted | null, replaced: Operation | undefined, h
     timestamp: context.wallMs,
     lastBlock: 0,
     nextAttempt: context.wallMs,
-    isAdopted: replaced?.isAdopted ?? false,
     mayBeEvicted: replaced === undefined && history.sinceMs === undefined,
     damage: '',
     size: replaced?.size,
@@ -259,8 +257,8 @@ export function statusOf({ state, error, pin }: Operation) {
 }
 
 /** Whether the operation waits, and knows nothing that the reconciler could not find again. */
-export function isUntried({ state, attempts, interruptions, followsPin, isAdopted, damage }: Operation): boolean {
-  return state.name === 'queued' && attempts + interruptions === 0 && !followsPin && !isAdopted && damage === ''
+export function isUntried({ state, attempts, interruptions, followsPin, damage }: Operation): boolean {
+  return state.name === 'queued' && attempts + interruptions === 0 && !followsPin && damage === ''
 }
 
 export function isRunning(state: State): state is Running {

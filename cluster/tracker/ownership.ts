@@ -1,25 +1,24 @@
 /**
- * Decides whose a pin is that Kubo got without an operation: by an upload, or to keep content from a garbage collection. Only pins that are
- * ours are ever removed. `tracker-api.ts` documents the methods.
+ * Has Kubo pin content without an operation: the root of an upload, or what a garbage collection would take. As for an operation, Kubo is
+ * first asked for an earlier pin, and the record says that the new pin is ours before Kubo makes it. So a kill at any moment leaves no
+ * pin that would count as manual, and no manual pin becomes ours. `tracker-api.ts` documents the methods.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
-import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
-import { nameInKubo } from '../kubo/kubo-pin.ts'
-import type { PinNames } from '../kubo/pin-names.ts'
+import { type NamedPin, nameInKubo } from '../kubo/kubo-pin.ts'
 import type { Executor } from './executor.ts'
 import { isRunning } from './operation.ts'
 import type { Reconciler } from './reconciler.ts'
-import { type CopyRecord, eitherName, isManualPin, isName, lastName, type RecordChange, type Records } from './records.ts'
+import { type CopyRecord, eitherName, isManualPin, lastName, type Records } from './records.ts'
 import type { Scheduler } from './scheduler.ts'
-import type { Wanted } from './tracker-api.ts'
+import type { KeepOptions, Wanted } from './tracker-api.ts'
 
 export interface OwnershipParts {
-  readonly scheduler: Pick<Scheduler, 'operations' | 'dispatch' | 'isNearlyIdle' | 'waiterOf'>
-  readonly executor: Pick<Executor, 'ensurePinned' | 'newRecord' | 'lookups'>
+  readonly scheduler: Pick<Scheduler, 'operations' | 'dispatch' | 'isNearlyIdle'>
+  readonly executor: Pick<Executor, 'ensurePinned' | 'newRecord' | 'lookups' | 'locks'>
   readonly reconciler: Pick<Reconciler, 'review' | 'reconcile'>
   readonly records: Records
-  readonly names: Pick<PinNames, 'ofUpload'>
+  readonly wantedPin: (cid: Cid) => Promise<Wanted | undefined>
   readonly clock: Pick<Clock, 'monotonicMs'>
   /** Aborted when the tracker stops. */
   readonly signal: AbortSignal
@@ -36,30 +35,6 @@ export class Ownership {
 
   isProtected(cid: Cid): boolean {
     return this.#keeping.includes(cid)
-  }
-
-  async adopt(cid: Cid, requestedName = '', began = Number.POSITIVE_INFINITY): Promise<boolean> {
-    // Kubo has made the pin already, so this write may share the batch of the next.
-    const isNew = await this.#claim(cid, undefined, changes => this.#parts.records.writeLater(changes))
-    const askedMs = this.#parts.clock.monotonicMs()
-    // Only Kubo knows the name: that of the cluster's pin may have a prefix. If Kubo does not answer, the name is unknown.
-    const name = await this.#parts.names.ofUpload(cid, { signal: this.#parts.signal }).catch(() => undefined)
-    if (name === null) return false
-    // Without a record or an operation, no unpin of this peer can still be on its way to Kubo.
-    if (isNew && name !== undefined && this.isProtected(cid)) this.#parts.executor.lookups.noteUploaded(cid, { name, askedMs })
-    // An upload renames a pin of the cluster, which would otherwise count as manual.
-    const isRenamed = (known = '') =>
-      name === undefined || (name !== '' && !isName(known, name) && nameInKubo(requestedName).endsWith(name))
-    const withName = (_: Cid, now: CopyRecord | undefined) => {
-      const uploaded = { mode: 'recursive', name } as const
-      if (!now?.isPinned) return this.#own(cid, now, uploaded)
-      // A sweep or an operation that came upon the pin during the upload has taken it for a manual one.
-      if (!now.isOurs) return now.timestamp >= began ? this.#own(cid, now, uploaded) : undefined
-      if (now.mode === 'direct' || isRenamed(now.name)) return this.#own(cid, now, uploaded)
-      return now.name === undefined && !this.#parts.scheduler.operations.has(cid) ? { ...now, name } : undefined
-    }
-    await this.#parts.records.updateAll([cid], withName, { isHurried: this.#parts.scheduler.isNearlyIdle })
-    return true
   }
 
   async forgetManual(cid: Cid): Promise<void> {
@@ -79,25 +54,41 @@ export class Ownership {
     return this.#protect(cid)
   }
 
-  async keep({ cid, mode, name }: Pick<Wanted, 'cid' | 'mode' | 'name'>, { signal = this.#parts.signal }: Abortable = {}): Promise<void> {
-    const { isOurs = false, name: ownName } = (await this.#parts.records.get(cid)) ?? {}
+  async keep(pin: NamedPin, { upload, signal = this.#parts.signal }: KeepOptions = {}): Promise<void> {
+    const { executor, records, reconciler, scheduler, clock } = this.#parts
+    const { cid } = pin
     let isClaimed = false
-    const claim = async (): Promise<void> => {
+    let madeName: string | undefined
+    const claim = (direct: string | null): Promise<void> => {
       isClaimed = true
-      const isHurried = this.#parts.scheduler.isNearlyIdle && this.#parts.scheduler.waiterOf(cid) !== null
-      await this.#claim(cid, nameInKubo(name), changes => this.#parts.records.write(changes, { isHurried }))
+      const claimed = (_: Cid, now: CopyRecord | undefined) => this.#claim(pin, now, direct)
+      return records.updateAll([cid], claimed, { isHurried: upload !== undefined })
     }
     try {
       using _protected = this.#protect(cid)
-      const options = { signal, isOurs, ownName, claim, onProgress() {}, waiter: () => 'progress' as const }
-      const held = await this.#parts.executor.ensurePinned({ cid, mode, name }, options)
-      if (isClaimed) await this.#parts.records.updateAll([cid], (_, now) => this.#own(cid, now, held))
+      using _lock = await executor.locks.lock(cid, { signal })
+      const { isOurs = false, name: ownName } = (await records.get(cid)) ?? {}
+      const options = {
+        signal,
+        isOurs,
+        ownName,
+        upload,
+        claim,
+        onProgress: () => upload?.onProgress?.(),
+        waiter: () => (upload?.isSmall ? 'result' : 'progress')
+      } as const
+      const held = await executor.ensurePinned(pin, options)
+      if (isClaimed) await records.updateAll([cid], (_, now) => this.#own(cid, now, held), { isHurried: upload !== undefined })
+      if (isClaimed && held.mode === 'recursive') madeName = held.name
     } catch (error) {
+      if (isClaimed) await this.#withdraw(cid)
       // Sweeps and refills have passed over the CID meanwhile.
-      this.#parts.reconciler.review(cid)
+      reconciler.review(cid)
       throw error
     }
-    await this.#parts.reconciler.reconcile(cid)
+    if (madeName !== undefined && this.isProtected(cid) && !scheduler.operations.has(cid))
+      executor.lookups.noteUploaded(cid, { name: madeName, askedMs: clock.monotonicMs() })
+    await reconciler.reconcile(cid)
   }
 
   async disown(cids: readonly Cid[]): Promise<void> {
@@ -128,26 +119,36 @@ export class Ownership {
   }
 
   /**
-   * The record of a pin that Kubo has made for the cluster without an operation. With another mode or name, the pin would count as manual;
-   * with an older generation, a sweep that has listed Kubo's pins before would take it for lost. Write the record in the same turn.
+   * The record of a pin that Kubo is about to make. Write it in the same turn.
+   * @param direct name of a direct pin that becomes recursive; `null` if there is none
    */
-  #own(cid: Cid, now: CopyRecord | undefined, pin: Pick<CopyRecord, 'mode' | 'name'>): CopyRecord {
+  #claim({ cid, mode, name }: NamedPin, now: CopyRecord | undefined, direct: string | null): CopyRecord {
     this.#restart(cid)
-    const known = now?.isPinned ? now : this.#parts.executor.newRecord(pin.mode)
-    // An operation may have pinned it at the same time, and Kubo keeps the name of the call that came last.
-    const name = now?.isOurs && now.name !== undefined && pin.name !== undefined ? eitherName(lastName(now.name), pin.name) : pin.name
-    return { ...known, mode: pin.mode, name, isOurs: true, isPinned: true, generation: this.#parts.records.generation }
+    const known = now === undefined || (now.isPinned && now.mode !== mode) ? this.#parts.executor.newRecord(mode) : now
+    // The attempt that was just aborted may yet pin it, and Kubo keeps the name of the call that comes last.
+    const earlier =
+      direct ?? (now?.isOurs && now.name !== undefined && this.#parts.scheduler.operations.has(cid) ? lastName(now.name) : null)
+    const names = earlier === null ? nameInKubo(name) : eitherName(earlier, nameInKubo(name))
+    return { ...known, mode, name: names, isOurs: true, generation: this.#parts.records.generation }
   }
 
-  /** Records that the pin of `cid` is ours, unless it was a manual pin before. @returns whether the tracker knew nothing of it */
-  async #claim(cid: Cid, name: string | undefined, write: (changes: readonly RecordChange[]) => Promise<void>): Promise<boolean> {
-    this.#parts.executor.lookups.invalidate(cid)
-    const before = await this.#parts.records.get(cid)
-    if (isManualPin(before)) return false
-    // An operation is the only writer of its record.
-    if (this.#parts.scheduler.dispatch(cid, { type: 'learned', facts: { isAdopted: true } }) || before?.isPinned) return false
-    const after = { ...this.#parts.executor.newRecord('recursive'), isOurs: true, isPinned: true, name }
-    await write([{ cid, before, after }])
-    return before === undefined
+  /**
+   * The record of the claimed pin, once Kubo has made it. With an older generation, a sweep that has listed Kubo's pins before would take
+   * it for lost. Write the record in the same turn.
+   */
+  #own(cid: Cid, now: CopyRecord | undefined, { mode, name }: Pick<NamedPin, 'mode' | 'name'>): CopyRecord {
+    // An unpin may have read the claim. A pin has not, because it waits for the lock.
+    if (this.#parts.scheduler.operations.get(cid)?.pin === null) this.#restart(cid)
+    const known = now?.isPinned ? now : this.#parts.executor.newRecord(mode)
+    return { ...known, mode, name: now?.name ?? name, isOurs: true, isPinned: true, generation: this.#parts.records.generation }
+  }
+
+  /** Kubo may complete an interrupted pin later. So the claim ends as that of an operation does: by an unpin, which is repeated. */
+  async #withdraw(cid: Cid): Promise<void> {
+    const { scheduler, wantedPin } = this.#parts
+    const wanted = await wantedPin(cid)
+    const operation = scheduler.operations.get(cid)
+    if (operation ? operation.pin === null : wanted === undefined)
+      scheduler.dispatch(cid, { type: 'schedule', pin: null, history: { followsPin: true } })
   }
 }

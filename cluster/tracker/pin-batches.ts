@@ -1,7 +1,7 @@
 /**
  * Has Kubo pin several CIDs in one call, because a call costs as much as pinning blocks that are already there. Kubo pins them one after
- * the other, so one that must be fetched would delay the rest. Batches are therefore used only for content that a member has just
- * offered, and while single pins have been quick.
+ * the other, so one that must be fetched would delay the rest. Batches are therefore used only for content that was just uploaded
+ * or offered, and while single pins have been quick.
  */
 import { nextBackoff } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -106,6 +106,8 @@ export class PinBatches {
    */
   join(member: Omit<Member, 'settle'>, { isLast }: { readonly isLast: boolean }): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>()
+    // An upload takes the place of the attempt that it has aborted.
+    this.#pending.get(member.cid)?.settle(false)
     this.#pending.set(member.cid, { ...member, settle: resolve })
     if (isLast || this.#pending.size >= batchMax) afterMicrotasks(() => this.#flush())
     else if (!this.#isLingering) {

@@ -23,10 +23,7 @@ export interface CopyRecord {
   readonly version: number
   /** When it was written: an even number is that of a sweep, and an odd one means the tracker, after the sweep below it began. */
   readonly generation: number
-  /**
-   * When the record last changed its meaning, in Unix milliseconds. For a manual pin, when it was first taken for one: that tells it from the
-   * pin of an upload which is still under way.
-   */
+  /** When the record last changed its meaning, in Unix milliseconds. */
   readonly timestamp: number
   /** Why the last attempt failed. Empty if it did not. */
   readonly error: string
@@ -64,7 +61,7 @@ export function isCancelled({ error, errorCode }: CopyRecord): boolean {
   return error !== '' && errorCode === 'cancelled'
 }
 
-/** The name in the record of a pin that gets a new one: by an upload, or because Kubo makes a direct pin recursive. */
+/** The name in the record of a pin that gets a new one: by two calls at once, or because Kubo makes a direct pin recursive. */
 export function eitherName(one: string, other: string): string {
   return one === other ? one : `${one}\0${other}`
 }

@@ -3,6 +3,7 @@
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid, FetchProgress, Multiaddr, PinMode, Status } from '../../src/types.ts'
 import type { CopyErrorCode } from '../kubo/copy-errors.ts'
+import type { NamedPin } from '../kubo/kubo-pin.ts'
 import type { ArrivingBlocks } from './offered-pins.ts'
 import type { CopyRecord, HeldCopies } from './records.ts'
 
@@ -75,6 +76,19 @@ export interface TrackerCounts {
   readonly held?: HeldCopies
 }
 
+export interface KeepOptions extends Abortable {
+  /** Set for the root of an upload, for which a client waits. */
+  readonly upload?: KeptUpload | undefined
+}
+
+export interface KeptUpload {
+  /** It is one small block, so its pin may join a batch. */
+  readonly isSmall: boolean
+  readonly onProgress?: (() => void) | undefined
+  /** Takes the place of `pin/add`. See `Blocks.pinWithoutLinks`. */
+  readonly pinWithoutLinks?: ((options: Abortable) => Promise<boolean>) | undefined
+}
+
 export interface Tracker extends AsyncDisposable {
   /** Starts the background loops, which wait for a Kubo that does not answer. Returns at once. */
   start(): void
@@ -92,19 +106,15 @@ export interface Tracker extends AsyncDisposable {
   onReplaced(error: string): Promise<void>
   /** Stops fetching a pin that is still wanted, until {@link recover}, or {@link want} with a newer version. */
   cancel(cid: Cid): void
-  /**
-   * Takes ownership of the pin that Kubo has made for an upload, so that it is removed if it is not wanted here.
-   *
-   * @param began Unix milliseconds at which the upload began
-   * @returns `false` if Kubo says that it has no such pin any more
-   */
-  adopt(cid: Cid, requestedName?: string, began?: number): Promise<boolean>
   /** Records that a client has removed the manual pin of `cid` from Kubo, which a sweep would notice only later. */
   forgetManual(cid: Cid): Promise<void>
   /** Removes no copy of `cid` until the result is disposed, as while the pin of an upload is being agreed. Call {@link reconcile} after that. */
   retain(cid: Cid): Disposable
-  /** Pins content that is all in Kubo's store, although other peers are to hold it. The copy is ours, and stays until they have theirs. */
-  keep(pin: Pick<Wanted, 'cid' | 'mode' | 'name'>, options?: Abortable): Promise<void>
+  /**
+   * Pins content that is in Kubo's store, although no agreed pin asks this peer for it. A pin that Kubo has already stays as it is. A new one
+   * is ours, and stays until the holders have their copies, if there are any.
+   */
+  keep(pin: NamedPin, options?: KeepOptions): Promise<void>
   /** Compares the wanted pin of one CID with its record, and starts the operation that it needs. */
   reconcile(cid: Cid): Promise<void>
   /**

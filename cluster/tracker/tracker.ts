@@ -11,7 +11,7 @@ import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid, FetchProgress, Transfer } from '../../src/types.ts'
 import { HungDiskDetector, type HungDiskParts } from '../kubo/hung-disk.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
-import type { KuboPin } from '../kubo/kubo-pin.ts'
+import type { KuboPin, NamedPin } from '../kubo/kubo-pin.ts'
 import { PinNames } from '../kubo/pin-names.ts'
 import { Presence } from '../kubo/presence.ts'
 import type { Store } from '../state/store/store.ts'
@@ -37,7 +37,7 @@ import { LossCheck } from './scrub/loss-check.ts'
 import { type CheckRequest, RequestedCheck } from './scrub/requested-check.ts'
 import { Scrubber, type ScrubberParts } from './scrub/scrubber.ts'
 import { SpaceGuard, type SpaceGuardParts } from './space-guard.ts'
-import type { KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted, WantedVersion } from './tracker-api.ts'
+import type { KeepOptions, KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted, WantedVersion } from './tracker-api.ts'
 
 export interface TrackerParts
   extends Pick<FetchMonitorParts, 'onKuboChange'>,
@@ -290,7 +290,7 @@ export class KuboTracker implements Tracker {
       executor,
       reconciler,
       records,
-      names,
+      wantedPin: parts.wantedPin,
       clock: parts.clock,
       signal: tasks.signal
     })
@@ -450,7 +450,7 @@ export class KuboTracker implements Tracker {
   }
 
   #beginLookup(cid: Cid): void {
-    // Kubo has the pin of an upload, and only "not pinned" is reused.
+    // An upload has Kubo make its pin, and only "not pinned" is reused.
     if (!this.#ownership.isProtected(cid) && !this.hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
   }
 
@@ -495,10 +495,6 @@ export class KuboTracker implements Tracker {
     return this.#records.onChange(listener)
   }
 
-  adopt(cid: Cid, requestedName?: string, began?: number): Promise<boolean> {
-    return this.#ownership.adopt(cid, requestedName, began)
-  }
-
   forgetManual(cid: Cid): Promise<void> {
     return this.#ownership.forgetManual(cid)
   }
@@ -507,7 +503,7 @@ export class KuboTracker implements Tracker {
     return this.#ownership.retain(cid)
   }
 
-  keep(pin: Pick<Wanted, 'cid' | 'mode' | 'name'>, options?: Abortable): Promise<void> {
+  keep(pin: NamedPin, options?: KeepOptions): Promise<void> {
     return this.#ownership.keep(pin, options)
   }
 

@@ -41,6 +41,9 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
   }
   const uploads = {
     completeUnchecked: (cid: Cid, options: { isOfCustomer: boolean } & Abortable) => completeUncheckedUpload(unchecked, cid, options),
+    pinWithoutLinks: (cid: Cid, options: Abortable) => ipfs.kubo.blocks.pinWithoutLinks(cid, options),
+    lacksBlock: async (cid: Cid, options: Abortable) =>
+      (await ipfs.kubo.missing({ cid, mode: 'recursive' }, options))?.code === 'bad_block',
     noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
     receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
     isSmall: (cid: Cid) => later.parts.pipelines.smallUploads.isSmall(cid),

@@ -32,9 +32,6 @@ export interface AddOptions {
   readonly showsCopies: boolean
 }
 
-/** Kubo refuses longer pin names. The cluster accepts them. */
-const kuboNameBytesMax = 255
-
 const addOptions = lazy(() =>
   pinOptions().extend({
     'wrap-with-directory': goBoolean().meta({
@@ -128,10 +125,9 @@ export function readAddOptions(query: Query): AddOptions {
   const unixfs = unixfsOptions(given)
   if (given.format === 'car') {
     if (isWrapped) throw invalid('cannot wrap a CAR file upload: leave out wrap-with-directory')
-    return { ...common, command: 'dag/import', kubo: new URLSearchParams({ 'pin-roots': String(isPinned), stats: 'true' }) }
+    return { ...common, command: 'dag/import', kubo: new URLSearchParams({ 'pin-roots': 'false', stats: 'true' }) }
   }
-  const kubo = new URLSearchParams({ ...unixfs, 'wrap-with-directory': String(isWrapped), pin: String(isPinned) })
-  if (isPinned && pin.name !== undefined && Buffer.byteLength(pin.name) <= kuboNameBytesMax) kubo.set('pin-name', pin.name)
+  const kubo = new URLSearchParams({ ...unixfs, 'wrap-with-directory': String(isWrapped), pin: 'false' })
   return { ...common, command: 'add', kubo }
 }
 

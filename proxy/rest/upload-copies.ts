@@ -1,6 +1,7 @@
 /** The last step of an upload through the REST API: the wait for the copies of its roots. The cluster decides how many are enough. */
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { type CopyLevel, followOptionsOf } from '../../src/api/copy-levels.ts'
+import { isFault } from '../../src/errors.ts'
 import { AbortScope } from '../../src/runtime/lifetime.ts'
 import { sideBySide } from '../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../src/runtime/turn.ts'
@@ -32,8 +33,13 @@ export async function* awaitCopies(
   const wanted = level === undefined ? {} : followOptionsOf(level)
   let latest: CopiesLine | undefined
   const run = async ({ name, cid }: NamedRoot, turn: RootTurn): Promise<void> => {
-    for await (const copies of api.follow(cid, { ...wanted, isBlind: roots.length > 1, signal: turn.signal }))
-      if (turn.isFirst) latest = { name, cid: null, copies }
+    try {
+      for await (const copies of api.follow(cid, { ...wanted, isBlind: roots.length > 1, signal: turn.signal }))
+        if (turn.isFirst) latest = { name, cid: null, copies }
+    } catch (error) {
+      // An unpin that follows the agreement comes after the upload, as it could with one Kubo.
+      if (!isFault(error, 'not_pinned')) throw error
+    }
   }
   using scope = new AbortScope([signal])
   const tick = new Wakeup()

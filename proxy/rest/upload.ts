@@ -1,9 +1,8 @@
 /**
  * One upload through the REST API. This peer's Kubo builds the content, the roots become pins of the cluster, and the call waits for their copies; if one fails, all are
- * rolled back. Until then Kubo pins each root itself, so that no garbage collection removes the content.
+ * rolled back. Kubo itself pins nothing: a lease protects the content until the peer has pinned it there.
  */
 import type { Readable } from 'node:stream'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Caller, ClusterApi, UploadLimit } from '../../src/api/cluster-api.ts'
 import type { AgreedPin, PinCall } from '../../src/api/core.ts'
 import { stagingKey } from '../../src/api/names.ts'
@@ -22,7 +21,7 @@ import { FormRoots } from '../http/form-roots.ts'
 import { UploadMeter } from '../http/upload-meter.ts'
 import { ArchiveForm } from '../kubo/archives/archive-form.ts'
 import { archiveRoots } from '../kubo/archives/archive-roots.ts'
-import { canFinish, findMissingBlock, restorePins } from '../kubo/archives/missing-block.ts'
+import { explainPinFailure, importedRoots, isMissingBlock } from '../kubo/archives/missing-block.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
 import { undo } from '../kubo/commands/roll-back.ts'
 import { readLeafFormat } from '../kubo/failover/import-settings.ts'
@@ -55,7 +54,7 @@ export interface UploadParts {
   readonly log: Log
   /** Ends uploads in progress when the server closes. */
   readonly closing: AbortSignal
-  /** How long Kubo may wait for a block that an archive lacks, or not respond at all. */
+  /** How long Kubo may not respond at all. */
   readonly pinTimeoutMs: number
 }
 
@@ -80,8 +79,6 @@ type UploadStep = { readonly line: Added } | { readonly root: Root }
 
 /** Time for reading the size of an archive's root. The size is in the root block, which Kubo has just stored. */
 const sizeTimeoutMs = 2_000
-/** How long Kubo may work on an upload whose client has left. Enough to walk some ten million blocks. */
-const finishTimeoutMs = 600_000
 /** Pins of a failed upload that are removed at a time. */
 const rollbacksMax = 64
 /** Paths of a deploy that are remembered, and their length. Denied files beyond these are found once the pin is indexed. */
@@ -96,7 +93,7 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   const { options, signal } = call
   const roots: Root[] = []
   const pins: AgreedPin[] = []
-  const uploaded = { isUploaded: true, uploadBegan: Date.now() }
+  const uploaded = { isUploaded: true, isComplete: options.command === 'add' }
   const uploadedPaths = new Map<Cid, string>()
   let keepsPins = false
   const storage = new KuboStorage(parts, call)
@@ -121,9 +118,15 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
           () => {}
         )
       )
-      return pinning.catch(error => Promise.reject(roots.length === 1 && !staging ? storedButNotPinned(error, cid) : error))
+      return pinning.catch(async error => {
+        const partsOption = options.command === 'add' ? undefined : 'no-pin=true'
+        const explained = await explainPinFailure(parts.kubo, { cid, error }, { partsOption, signal })
+        // The advice to pin this root is no help if other roots are rolled back, or if a deploy has failed.
+        throw (roots.length === 1 && !staging) || isMissingBlock(explained) ? explained : error
+      })
     }
     if (options.pin !== null) for await (const pin of sideBySide({ items: () => roots, run, signal })) pins.push(pin)
+    storage.onPinned()
     signal.throwIfAborted()
     keepsPins = true
     if (options.pin !== null && options.wait !== 'committed') {
@@ -144,9 +147,9 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   } catch (error) {
     throw storage.classify(error)
   } finally {
-    if (!keepsPins) for (const root of await storage.abandon()) roots.push(root)
     storage[Symbol.dispose]()
-    if (!keepsPins && options.pin !== null) await rollBack(parts, roots, pins, { ...options.pin, ...uploaded })
+    // Pins that existed before become what they were.
+    if (!keepsPins) await inParallel(pins, pin => takeBack(parts, pin, options.pin?.staging), { concurrency: rollbacksMax })
   }
 }
 
@@ -164,29 +167,26 @@ class KuboStorage implements Disposable {
   readonly #parts: UploadParts
   readonly #call: UploadCall
   readonly #stop = new AbortController()
-  readonly #cutOff = new AbortController()
   readonly #firstPart = new FirstPart()
   readonly #formRoots: FormRoots
   readonly #sniff = (bytes: Buffer) => {
     this.#firstPart.read(bytes)
     if (this.#call.options.command === 'add') this.#formRoots.read(bytes)
+    this.#archives?.read(bytes)
     this.#lease?.read(bytes)
     if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
     this.#diskFull ??= this.#lease?.permit?.count(bytes.length)
-    if (this.#diskFull) this.#giveUp(this.#diskFull)
+    if (this.#diskFull) this.#stop.abort(this.#diskFull)
   }
-  // Once Kubo has the whole body, let it finish: to pin a root again it first removes the old pin, which an abort would lose.
-  readonly #onDisconnect = () => {
-    this.#giveUp(this.#call.signal.reason)
-  }
-  readonly #pinnedSeparately = Promise.withResolvers<KuboUpload>()
+  readonly #onDisconnect = () => this.#stop.abort(this.#call.signal.reason)
   readonly #meter: UploadMeter | undefined
-  /** Only for an import that pins. */
+  /** Only for an import. */
   readonly #archives: ArchiveForm | undefined
   readonly #boundary: string | undefined
   #lease: UploadLease | undefined
   #diskFull: ClusterError | undefined
-  #isGivenUp = false
+  /** Extends the lease until the roots have their pins. */
+  #unpinned: Disposable | undefined
   #kubo: KuboUpload | undefined
   #lines: AsyncGenerator<UploadStep, void, undefined> | undefined
 
@@ -198,7 +198,7 @@ class KuboStorage implements Disposable {
     const boundary = typeof form === 'string' ? undefined : form.boundary
     this.#boundary = boundary
     this.#formRoots = new FormRoots(boundary ?? '', options)
-    if (options.command === 'dag/import' && options.pin !== null && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
+    if (options.command === 'dag/import' && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
     if (options.pin !== null && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
     if (limit === undefined) return
     this.#meter = new UploadMeter(limit, { command: options.command, chunkers: options.kubo.getAll('chunker'), boundary })
@@ -221,6 +221,7 @@ class KuboStorage implements Disposable {
     const stored = { command: options.command, pins: options.pin !== null, boundary: this.#boundary }
     const lease = await UploadLease.begin(uploads, { ...stored, port: 'rest', prefix: caller.prefix, signal })
     this.#lease = lease
+    if (options.pin !== null) this.#unpinned = lease.extend()
     for (const ended of [lease.signal, lease.permit?.signal]) {
       ended?.throwIfAborted()
       ended?.addEventListener('abort', () => this.#stop.abort(ended.reason))
@@ -233,81 +234,34 @@ class KuboStorage implements Disposable {
       error => this.#stop.abort(error),
       () => {} // the upload has ended
     )
-    const archives = this.#archives
-    if (archives) body.once('end', () => void this.#endIfIncomplete(archives, ends).catch(() => {}))
-    const uploaded = this.#parts.kubo.upload(options.command, body, {
-      query: options.kubo,
-      type,
-      signal: ends,
-      admits: this.#canCutOff ? bytes => this.#admits(bytes) : undefined,
-      archives,
-      cutOff: this.#cutOff.signal
-    })
-    uploaded.catch(error => lease.permit?.onKuboError?.(messageOf(error))) // it is also aborted if `#pinSeparately` wins the race
-    this.#kubo = await Promise.race([uploaded, this.#pinnedSeparately.promise])
+    const meter = this.#meter
+    const admits = meter && ((bytes: Buffer): boolean => meter.read(bytes))
+    const uploaded = this.#parts.kubo.upload(options.command, body, { query: options.kubo, type, signal: ends, admits })
+    uploaded.catch(error => lease.permit?.onKuboError?.(messageOf(error)))
+    this.#kubo = await uploaded
     const values = reportedTo(lease, this.#kubo.values)
-    return options.command === 'add' ? fileLines(values, this.#formRoots, this.#firstPart) : archiveLines(values, options, this.#firstPart)
+    return options.command === 'add' ? fileLines(values, this.#formRoots, this.#firstPart) : this.#archiveLines(values, ends)
   }
 
-  #admits(bytes: Buffer): boolean {
-    if (this.#meter === undefined || this.#meter.read(bytes)) return true
-    this.#endUnlessFinishing(this.#meter.refusal)
-    return false
-  }
-
-  /** After a cut-off, Kubo names all roots that it has pinned. After a closed connection it does not, and may pin a part of a file. */
-  get #canCutOff(): boolean {
-    const { command, pin } = this.#call.options
-    return this.#meter !== undefined || (command === 'add' && pin !== null)
-  }
-
-  /** Ends a body that Kubo does not have whole. */
-  #giveUp(reason: unknown): void {
-    if (!this.#call.body.readableEnded) (this.#canCutOff ? this.#cutOff : this.#stop).abort(reason)
-    this.#endUnlessFinishing(reason)
-  }
-
-  /** Aborts an import that is no longer wanted, unless Kubo has all its blocks. */
-  #endUnlessFinishing(reason: unknown): void {
+  /** Reads the lines of `dag/import`. They name no roots, which are read from the archives. */
+  async *#archiveLines(values: AsyncIterable<unknown>, signal: AbortSignal): AsyncGenerator<UploadStep, void, undefined> {
+    let bytes = 0
+    for await (const value of values) bytes += (value as { Stats?: { BlockBytesCount?: number } }).Stats?.BlockBytesCount ?? 0
     const archives = this.#archives
-    if (archives === undefined || this.#isGivenUp) return
-    this.#isGivenUp = true
-    void canFinish(this.#parts.kubo, archives, this.#stop.signal).then(
-      isFinishing => (isFinishing ? undefined : this.#abortImport(archives, reason)),
-      () => {} // the upload has ended
-    )
+    if (archives === undefined || archives.roots?.length === 0)
+      throw invalid('the archive names no root: expected a CAR file with at least one')
+    for await (const { cid, error } of importedRoots(this.#parts.kubo, archives, { signal })) {
+      if (this.#call.options.pin !== null) {
+        this.#lease?.onLine(JSON.stringify({ Root: { Cid: { '/': cid }, PinErrorMsg: error } }))
+        if (error !== '') throw kuboError(`the root ${cid} of the archive cannot be pinned: ${error}`)
+      }
+      yield { root: { name: this.#firstPart.fileName, cid, bytes } }
+    }
   }
 
-  async #abortImport(archives: ArchiveForm, reason: unknown): Promise<void> {
-    this.#stop.abort(reason)
-    await restorePins(this.#parts.api, archives)
-  }
-
-  /** Aborts the import of an archive that lacks a block which no node provides. */
-  async #endIfIncomplete(archives: ArchiveForm, signal: AbortSignal): Promise<void> {
-    const { kubo, pinTimeoutMs } = this.#parts
-    // The last bytes may still wait for Kubo, and so may not have passed `archives` yet.
-    const roots = [...new Set([...(archiveRoots(this.#firstPart.content) ?? []), ...archives.roots])]
-    if (roots.length === 0) return
-    const block = await findMissingBlock(kubo, roots, { timeoutMs: pinTimeoutMs, signal })
-    if (block === null) return await this.#pinSeparately(roots, signal)
-    const message = `the archive lacks block ${block}, and no reachable node has it: nothing was pinned. If the archive comes in parts, send all but the last with no-pin=true`
-    await this.#abortImport(archives, kuboError(message))
-  }
-
-  /**
-   * Pins the roots by a separate call if the import hangs although Kubo has every block. An import does not notice a block that arrives
-   * through another import, and would wait forever.
-   */
-  async #pinSeparately(roots: readonly Cid[], signal: AbortSignal): Promise<void> {
-    const { kubo, closing, pinTimeoutMs } = this.#parts
-    await sleep(pinTimeoutMs / 2, undefined, { signal })
-    // Not ended with the upload: Kubo could lose a pin that the import has just made.
-    for (const root of roots) await kubo.json('pin/add', { query: new URLSearchParams({ arg: root }), signal: closing })
-    const values = (async function* () {
-      for (const root of roots) yield { Root: { Cid: { '/': root } } }
-    })()
-    this.#pinnedSeparately.resolve({ values, [Symbol.dispose]: () => {} })
+  /** Call it once every root has its pin. */
+  onPinned(): void {
+    this.#unpinned?.[Symbol.dispose]()
   }
 
   /** Distinguishes invalid uploads from failures of Kubo, which has one status for both. */
@@ -325,30 +279,13 @@ class KuboStorage implements Disposable {
     return invalid(`the file cannot be read as a CAR file: ${messageOf(error)}`)
   }
 
-  /**
-   * Lets Kubo finish if it has the whole body, and aborts otherwise.
-   * @returns the roots that {@link next} has not returned
-   */
-  async abandon(): Promise<readonly Root[]> {
-    const roots: Root[] = []
-    this.#giveUp(new Error('the upload was given up'))
-    const timer = setTimeout(() => this.#stop.abort(new Error('kubo did not finish')), finishTimeoutMs)
-    try {
-      for await (const step of this.#lines ?? []) if ('root' in step) roots.push(step.root)
-    } catch {
-      // The reason why the upload ends is already known.
-    } finally {
-      clearTimeout(timer)
-    }
-    return roots
-  }
-
   [Symbol.dispose](): void {
     this.#stop.abort(new Error('the upload has ended'))
     this.#call.signal.removeEventListener('abort', this.#onDisconnect)
     this.#call.body.off('data', this.#sniff)
     this.#kubo?.[Symbol.dispose]()
     this.#lease?.[Symbol.dispose]()
+    this.#unpinned?.[Symbol.dispose]()
     this.tap?.[Symbol.dispose]()
   }
 }
@@ -391,28 +328,6 @@ async function* fileLines(
   }
 }
 
-/** Reads the lines of `dag/import`. Without pins they name no roots, which are then read from the archive. */
-async function* archiveLines(
-  values: AsyncIterable<unknown>,
-  { pin }: AddOptions,
-  firstPart: FirstPart
-): AsyncGenerator<UploadStep, void, undefined> {
-  const cids: Cid[] = []
-  let bytes = 0
-  let failure: string | undefined
-  for await (const value of values) {
-    const { Root, Stats } = value as { Root?: { Cid?: { '/'?: string }; PinErrorMsg?: string }; Stats?: { BlockBytesCount?: number } }
-    const cid = tryCid(Root?.Cid?.['/'] ?? '')
-    if (cid !== undefined) cids.push(cid)
-    if (Root?.PinErrorMsg) failure ??= `the root ${cid} of the archive cannot be pinned: ${Root.PinErrorMsg}`
-    bytes += Stats?.BlockBytesCount ?? 0
-  }
-  const roots = pin === null ? archiveRoots(firstPart.content) : cids
-  if (roots === undefined || roots.length === 0) throw invalid('the archive names no root: expected a CAR file with at least one')
-  for (const cid of roots) yield { root: { name: firstPart.fileName, cid, bytes } }
-  if (failure !== undefined) throw kuboError(failure)
-}
-
 /** Size of the content if the archive has one root; empty if it cannot be read. */
 async function sizeOf(kubo: Upstream, roots: readonly Root[]): Promise<Pick<Added, 'size'>> {
   const [root, another] = roots
@@ -423,24 +338,6 @@ async function sizeOf(kubo: Upstream, roots: readonly Root[]): Promise<Pick<Adde
     return Size ? { size: Size } : {}
   } catch {
     return {}
-  }
-}
-
-/** Removes the pins that this upload made, and has Kubo remove its own pins of the other roots. Pins that existed before stay. */
-async function rollBack(
-  parts: UploadParts,
-  roots: readonly Root[],
-  pins: readonly AgreedPin[],
-  { staging, name, uploadBegan }: Pick<PinCall, 'staging' | 'name' | 'uploadBegan'>
-): Promise<void> {
-  const { api, log } = parts
-  await inParallel(pins, pin => takeBack(parts, pin, staging), { concurrency: rollbacksMax })
-  for (const { cid } of roots.slice(pins.length)) {
-    // No pin has this version, so the cluster changes nothing. The peer then removes Kubo's pin of an upload that is not kept.
-    // It needs the name to recognise a pin of its own that the upload has renamed.
-    await api.pin(cid, { isUploaded: true, uploadBegan, version: -1, ...(name !== undefined && { name }) }).catch(error => {
-      if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
-    })
   }
 }
 

@@ -307,13 +307,15 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
    */
   readonly existing?: 'replace' | 'renew' | undefined
   /**
-   * The Kubo of the answering peer has the content, with a pin of its own. The cluster takes over that pin, and removes it when other peers
-   * hold the content. The answering peer becomes a holder, unless `userAllocations` are enough.
+   * The Kubo of the answering peer has stored the content without a pin. The peer pins it there first, and removes that pin if the call
+   * fails, or when other peers hold the content. The answering peer becomes a holder, unless `userAllocations` are enough.
    */
   readonly isUploaded?: boolean | undefined
-  /** Kubo has pinned that upload without decoding it, so the peer checks it first. Not available over HTTP. */
+  /** Kubo has stored that upload without decoding it, so the peer checks it first. Not available over HTTP. */
   readonly isUnchecked?: boolean | undefined
-  /** Unix milliseconds at which that upload began. A pin that Kubo had before may be a manual one. Not available over HTTP. */
+  /** Kubo has made every block of that upload itself, so none is to be waited for. Not available over HTTP. */
+  readonly isComplete?: boolean | undefined
+  /** Has no effect. It is part of the released type, so it cannot be removed. */
   readonly uploadBegan?: number | undefined
   /** `false` if `userAllocations` are only taken over from another pin, so that a balance may move this one. Not available over HTTP. */
   readonly isPlacedByHand?: boolean | undefined

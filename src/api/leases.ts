@@ -21,7 +21,7 @@ export interface LeaseApi {
 
 /**
  * - `unpinned`: it asks for no pin. An automatic collection stops for it if it can.
- * - `import`: it asks for pins, but its archives may name no root.
+ * - `import`: it asks for pins, which the peer makes once Kubo has named the roots. Every collection waits for it.
  * - `mfs`: it changes MFS, and waits for every collection. Kubo has it wait only from version 0.43 on.
  */
 export type LeaseKind = 'unpinned' | 'import' | 'mfs'

@@ -155,6 +155,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     refuseLocal(options, [
       'isUploaded',
       'isUnchecked',
+      'isComplete',
       'uploadBegan',
       'isQuiet',
       'timestamp',

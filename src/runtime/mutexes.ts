@@ -5,6 +5,12 @@ export class Mutexes<Key> {
   /** Resolves when the last waiter has unlocked. */
   readonly #tails = new Map<Key, Promise<void>>()
 
+  /** Resolves when those that hold the mutex, or wait for it now, have unlocked it. */
+  async whenFree(key: Key, { signal }: Abortable = {}): Promise<void> {
+    const tail = this.#tails.get(key)
+    if (tail !== undefined) await unlessAborted(tail, signal)
+  }
+
   /** @returns what unlocks it */
   async lock(key: Key, { signal }: Abortable = {}): Promise<Disposable> {
     const before = this.#tails.get(key) ?? Promise.resolve()

@@ -13,6 +13,8 @@ type Settle = (isLeftToKubo: boolean) => Promise<void>
 
 /** What the cluster needs of a root's position. */
 export interface Turn {
+  /** Aborts with the call, and when the root is dropped. */
+  readonly signal?: AbortSignal
   /** All earlier roots have succeeded, so this one can no longer be dropped. */
   readonly isFirst: boolean
   /** Rejects if the call ends before. */
@@ -30,7 +32,6 @@ interface Joined extends PromiseWithResolvers<unknown> {
 
 /** A turn, with what its root and its window need of it. */
 export class RootTurn implements Turn {
-  /** Aborts with the call, and when the root is dropped. */
   readonly signal: AbortSignal
   isFirst = false
   /** Later roots need not wait for the agreement on this one. */

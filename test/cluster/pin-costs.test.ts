@@ -50,14 +50,13 @@ test('a wait for the copies adds one call to each other holder, and one batch in
   assertWithin(costs, { ...bounds, 'call pins/copies': 2, 'unsynced write': 3, 'row read': 33 })
 })
 
-test('an upload is looked up once in the Kubo that has it, which is not asked to pin it', async t => {
+test('an upload is looked up and pinned once in each Kubo', async t => {
   const costs = await costsOf(t, async (cluster, cid) => {
-    cluster.kubos[0]?.pins.set(cid, { mode: 'recursive', name: '' })
     await cluster.pin(cid, { isUploaded: true })
     await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
   })
   const ofWait = { 'call pins/copies': 2, 'unsynced write': 3, 'row read': 36 }
-  assertWithin(costs, { ...bounds, ...ofWait, 'Kubo pin/ls': 5, 'Kubo pin/add': 2, 'deferred write': 10, 'row written': 46 })
+  assertWithin(costs, { ...bounds, ...ofWait, 'deferred write': 10, 'row written': 46 })
 })
 
 test('an unpin is looked up once in each Kubo, and needs no search for new versions', async t => {
@@ -72,9 +71,8 @@ test('an unpin is looked up once in each Kubo, and needs no search for new versi
   assertWithin(await costsOf(t, unpin, { arePinned: true }), { ...bounds, ...calls, ...ofStores })
 })
 
-test('32 concurrent uploads share every step but the lookup at each holder', async t => {
+test('32 concurrent uploads share every step but the lookup in each Kubo', async t => {
   const upload = async (cluster: TestCluster, cid: Cid) => {
-    cluster.kubos[0]?.pins.set(cid, { mode: 'recursive', name: '' })
     cluster.uploads.expectRoot?.({ cid, bytes: bytesOfTestCid(cid) ?? assert.fail() })
     await cluster.pin(cid, { isUploaded: true, replicationMin: 2, replicationMax: 2 })
     await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
@@ -85,8 +83,8 @@ test('32 concurrent uploads share every step but the lookup at each holder', asy
   const sumOf = (kind: RegExp) => Object.entries(costs).reduce((sum, [name, cost]) => sum + (kind.test(name) ? cost : 0), 0)
   const steps = JSON.stringify(costs)
   assert.equal(costs.entry, 1 / 32)
-  // With the `add` itself, an upload has fewer than three calls to Kubo.
-  assert.ok(sumOf(/^Kubo (pin|block|dag)/) >= 1 && sumOf(/^Kubo (pin|block|dag)/) < 2, steps)
+  // With the `add` itself, an upload has fewer than four calls to Kubo.
+  assert.ok(sumOf(/^Kubo (pin|block|dag)/) >= 2 && sumOf(/^Kubo (pin|block|dag)/) < 3, steps)
   assert.ok(sumOf(/^call pins/) < 0.5, steps)
 })
 

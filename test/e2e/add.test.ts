@@ -4,7 +4,6 @@ import { randomBytes } from 'node:crypto'
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { isDeepStrictEqual } from 'node:util'
 import { UploadForm } from '../../cli/commands/add/upload-form.ts'
 import { runner } from '../support/command.ts'
 import { CommandHost } from '../support/command-host.ts'
@@ -98,23 +97,18 @@ test('an upload that breaks off at a changed file or an empty pipe leaves no pin
   const [whole, changing] = [join(cluster.dir, 'whole'), join(cluster.dir, 'changing')]
   for (const path of [whole, changing]) await writeFile(path, randomBytes(2_000_000))
   await using client = cluster.client(0)
-  const pins = async () => [
-    (await Array.fromAsync(client.allocations())).length,
-    (await (await kubo('pin/ls?type=recursive')).text()).length
-  ]
-  await cluster.settled()
-  const before = await pins()
+  const first = (await cluster.ipfs(0, 'add', '-n', '-Q', whole)).trim()
   const form = await UploadForm.of([whole, changing], { recursive: false, hidden: false })
   const bytes = async function* () {
     for await (const chunk of form.bytes()) {
       yield chunk
       if (form.sentBytes < 3_000_000) continue
-      await until('Kubo has pinned the first path', async () => (await pins())[1] !== before[1])
+      await until('Kubo has stored the first path', async () => (await (await kubo(`block/stat?arg=${first}&offline=true`)).text()).includes('"Size"'))
       await writeFile(changing, 'new')
     }
   }
   await assert.rejects(Array.fromAsync(client.add(bytes(), { type: form.type })), /changing" has changed during the upload/)
   await using host = new CommandHost({ FLOTILLA_HOST: cluster.peer(0).rest })
   assert.partialDeepStrictEqual(await host.run(['add', whole, '-'], ''), { code: 1 })
-  await until('no pin is left', async () => isDeepStrictEqual(await pins(), before))
+  assert.deepEqual([(await cluster.agreed(0)).has(first), await cluster.hasPin(0, first)], [false, false])
 })

@@ -102,7 +102,7 @@ export class Archive {
       const root = this.#content.dataset(share * unitBytes)
       const first = this.#random.any(members) as Member
       const second = this.#random.any(members.filter(other => other !== first)) as Member
-      for (const { kubo } of [first, second]) kubo.add(root, { mode: 'recursive', name: '' })
+      for (const { kubo } of [first, second]) kubo.add(root, null)
       const options = { isUploaded: true, isPlacedByHand: false, userAllocations: [first.id, second.id] }
       await Promise.all([first, second].map(({ peer }) => peer?.pin(root.cid, options)))
       this.#pins.add(root)
@@ -196,7 +196,7 @@ export class Archive {
       if (!member?.peer) return world.fail('small uploads keep working', 'every Kubo collects, or waits to')
       const { peer, kubo } = member
       const file = this.#content.leaf(1_000)
-      kubo.add(file, { mode: 'recursive', name: '' })
+      kubo.add(file, null)
       const upload = async () => {
         using limit = new AbortScope([], { ms: uploadMs })
         await peer.pin(file.cid, { isUploaded: true, signal: limit.signal })

@@ -118,10 +118,10 @@ export class Clients {
       const copies = userAllocations.length
       await peer.pin(cid, { name, mode, replicationMin: copies, replicationMax: copies, userAllocations, signal })
     },
-    // As `POST /add`: Kubo pins first.
+    // As `POST /add`: Kubo stores it first.
     upload: async ({ member: { kubo }, peer, content, random }) => {
-      if (!kubo.isUp || kubo.isFrozen || kubo.isCollecting || this.#world.invariants.isManual(kubo, content)) return
-      kubo.add(content, { mode: 'recursive', name: '' })
+      if (!kubo.isUp || kubo.isFrozen || kubo.isCollecting) return
+      kubo.add(content, null)
       this.#world.invariants.uploaded(kubo, content)
       await peer.pin(content.cid, { ...this.#options(random), name: '', mode: 'recursive', isUploaded: true })
     },

@@ -102,8 +102,11 @@ async function requireFreeing(world: World, random: Random, { operator, customer
   const [garbage, trickling] = [largeFile('garbage'), largeFile('trickling')]
   const limits = { limitMs: freeingMs, everyMs: 1_000 }
   world.note(`${member.id} is to free garbage beside ${hindrance}`)
-  kubo.add(garbage, { mode: 'recursive', name: '' })
+  const lease = await member.peer?.uploads.lease('import', {})
+  kubo.add(garbage, null)
   await member.peer?.pin(garbage.cid, { isUploaded: true, replicationMin: 1, replicationMax: 1, userAllocations: [member.id] })
+  lease?.markKnown()
+  lease?.[Symbol.dispose]()
   kubo.change(() => Object.assign(kubo, { storageMaxBytes: 700_000, ballastBytes: 0.91 * 700_000 - 1_000 * kubo.blocks.size }))
   // Other garbage may go first, and must not end the shortage.
   using _full = clock.every(500, () => (kubo.ballastBytes += Math.max(0, 0.91 * kubo.storageMaxBytes - kubo.repoBytes)))

@@ -449,9 +449,8 @@ export class Invariants {
       if (plan.isKuboShared && kubo === members[0]?.kubo) continue
       for (const cid of kubo.pins.keys()) {
         if (log.isHeld(cid) || (isUnpinned && (log.pins.has(cid) || !this.#holds.get(cid)?.at(-2)?.isHeld))) continue
-        const { manual, uploadedMs } = this.#copy(kubo, cid)
-        // A peer that is killed during an upload cannot know that Kubo's pin is from that upload.
-        if (manual !== null || uploadedMs !== null || this.#holdersOf(log.pins.get(cid)).some(holder => holder.kubo === kubo)) continue
+        const { manual } = this.#copy(kubo, cid)
+        if (manual !== null || this.#holdersOf(log.pins.get(cid)).some(holder => holder.kubo === kubo)) continue
         return `${kubo.id} still has ${cid}`
       }
     }

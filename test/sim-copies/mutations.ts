@@ -290,7 +290,7 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'unpins-what-it-has-not-pinned',
     file: 'tracker/executor',
-    line: '!(before.isOurs || attempt.operation().isAdopted)',
+    line: '!before.isOurs',
     wrong: 'false'
   },
   {

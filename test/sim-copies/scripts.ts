@@ -45,7 +45,7 @@ export const scripts: Scripts = {
     using _lag = world.invariants.faultBegins('lag')
     a.lagMs = 500
     await world.invariants.whileUnpinning(cid, peerB.unpin(cid))
-    a.kubo.add(content, { mode: 'recursive', name: '' })
+    a.kubo.add(content, null)
     world.invariants.uploaded(a.kubo, content)
     await peerA.pin(cid, { ...everywhere, isUploaded: true }).finally(() => (a.lagMs = 0))
     requirePin(world, cid, 'was uploaded')
@@ -57,7 +57,7 @@ export const scripts: Scripts = {
     a.lagMs = 500
     await peerB.pin(content.cid, onlyOn(b))
     for (const file of set) {
-      a.kubo.add(file, { mode: 'recursive', name: '' })
+      a.kubo.add(file, null)
       world.invariants.uploaded(a.kubo, file)
     }
     await Promise.all(set.map(({ cid }) => peerA.pin(cid, { ...everywhere, isUploaded: true }))).finally(() => (a.lagMs = 0))
@@ -156,7 +156,7 @@ export const holdScripts: Scripts = {
   async 'unpin and restore of an upload that has not reached its holder'({ world, content, a, b, peerA, peerB, pause }) {
     const { cid } = content
     await withoutKubo(world, b, async () => {
-      a.kubo.add(content, { mode: 'recursive', name: '' })
+      a.kubo.add(content, null)
       world.invariants.uploaded(a.kubo, content)
       await peerA.pin(cid, { ...onlyOn(b), isUploaded: true })
       await world.clock.sleep(3_000)

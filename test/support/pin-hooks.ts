@@ -33,7 +33,6 @@ export const withoutFeatures = {
 }
 
 export const idleTracker: PinsParts['tracker'] = {
-  adopt: async () => true,
   reconcile: async () => {},
   keep: async () => {},
   skipProvide() {},

@@ -34,8 +34,6 @@ export class PinLifecycle {
   readonly #agreed = new Map<Cid, Expected>()
   /** Pins that were made directly in a Kubo, with their names. */
   readonly #byHand = new Map<number, Map<Cid, string>>()
-  /** Manual pins that an upload through the peer of their Kubo has replaced. The peer may or may not have known them by then. */
-  readonly #replaced = new Set<`${number} ${Cid}`>()
   #down: number | null = null
   #names = 0
   /** All calls, to explain a failure. */
@@ -95,7 +93,7 @@ export class PinLifecycle {
       }
       await until(
         `Kubo ${number} has no pin too many`,
-        async () => [...(await this.#pinsOf(number)).keys()].every(cid => wanted.has(cid) || this.#replaced.has(`${number} ${cid}`)),
+        async () => [...(await this.#pinsOf(number)).keys()].every(cid => wanted.has(cid)),
         settleMs
       )
       const names = await this.#pinsOf(number)
@@ -117,7 +115,6 @@ export class PinLifecycle {
     const before = this.#agreed.get(document.cid) ?? this.#fresh()
     this.#agreed.set(document.cid, { ...before, ...(name !== undefined && { name }), expireAt: null, mode: 'recursive' })
     document.isLoose = true
-    if (this.#byHand.get(through)?.delete(document.cid)) this.#replaced.add(`${through} ${document.cid}`)
   }
 
   async #pinThroughProxy(): Promise<void> {

@@ -10,6 +10,8 @@ export function timeOf(nowMs: () => number = () => Date.now()): DeadlineTime {
 
 export const uploads: PinsParts['uploads'] = {
   completeUnchecked: async () => {},
+  pinWithoutLinks: async () => false,
+  lacksBlock: async () => false,
   noteArrival: async () => {},
   receiversOf: () => [],
   isSmall: () => false,

@@ -1,16 +1,11 @@
-/**
- * The form of a `dag/import` on its way to Kubo. Finds the roots of its archives, and ends the form so that the call can be cancelled.
- *
- * Go's server notices a closed connection only after the handler has read the body to its end. But its multipart reader stops at the line
- * end behind the closing delimiter, so an import that waits for a block would run, with Kubo's pin lock, until a restart. Without that line
- * end, which is optional (RFC 2046, 5.1.1), the reader has to read to the end of the body.
- */
+/** Finds the roots of the archives in the form of a `dag/import`, as it passes. Kubo names them only if it pins them itself. */
 import type { Cid } from '../../../src/types.ts'
-import { FirstPart } from '../../http/first-part.ts'
 import { archiveRoots } from './archive-roots.ts'
 
-/** The roots of further archives are not read. */
-const rootsMax = 1_000
+/** Enough for the headers of a part, and for 25,000 roots. */
+const beginningBytesMax = 1 << 20
+const headBytesMax = 16 << 10
+const rootsMax = 1_000_000
 const dash = 0x2d
 
 export class ArchiveForm {
@@ -18,7 +13,9 @@ export class ArchiveForm {
   readonly #roots = new Set<Cid>()
   /** The last bytes, in which a delimiter may begin. The first delimiter has no line end before it. */
   #tail = Buffer.from('\n')
-  #part: FirstPart | undefined
+  /** The first bytes of the part that is passing. */
+  #beginning: Buffer[] | undefined
+  #beginningBytes = 0
   #isClosed = false
   #hasUnknownRoots = false
 
@@ -27,24 +24,18 @@ export class ArchiveForm {
     this.#delimiter = Buffer.from(`\n--${boundary}`, 'latin1')
   }
 
-  /** Of the archives that have passed completely. */
-  get roots(): readonly Cid[] {
-    return [...this.#roots]
+  /** Of the archives that have passed completely. `undefined` if a header could not be read. */
+  get roots(): readonly Cid[] | undefined {
+    return this.#hasUnknownRoots ? undefined : [...this.#roots]
   }
 
-  /** Whether Kubo may pin other roots than {@link roots}. */
-  get hasUnknownRoots(): boolean {
-    return this.#hasUnknownRoots || !this.#isClosed
-  }
-
-  /** @returns those of the bytes that Kubo should get: none behind the closing delimiter */
-  read(bytes: Buffer): Buffer {
-    if (this.#isClosed) return bytes.subarray(0, 0)
-    const tailLength = this.#tail.length
+  /** Copies the bytes that it needs. */
+  read(bytes: Buffer): void {
+    if (this.#isClosed) return
     const joined = Buffer.concat([this.#tail, bytes])
     // The two bytes behind a delimiter tell whether it is the closing one.
     const length = this.#delimiter.length + 2
-    this.#part?.read(bytes)
+    this.#readPart(joined.subarray(this.#tail.length))
     for (
       let at = joined.indexOf(this.#delimiter);
       at !== -1 && at + length <= joined.length;
@@ -53,18 +44,27 @@ export class ArchiveForm {
       const end = at + length
       this.#endPart()
       this.#isClosed = joined[end - 2] === dash && joined[end - 1] === dash
-      if (this.#isClosed) return bytes.subarray(0, end - tailLength)
-      this.#part = this.#hasUnknownRoots ? undefined : new FirstPart()
-      this.#part?.read(joined.subarray(end))
+      if (this.#isClosed) return
+      this.#beginning = []
+      this.#readPart(joined.subarray(end - 2))
     }
     this.#tail = Buffer.from(joined.subarray(1 - length))
-    return bytes
+  }
+
+  #readPart(bytes: Buffer): void {
+    if (this.#beginning === undefined || this.#beginningBytes >= beginningBytesMax) return
+    this.#beginning.push(bytes)
+    this.#beginningBytes += bytes.length
   }
 
   #endPart(): void {
-    if (this.#part === undefined) return
-    const roots = this.#roots.size < rootsMax ? archiveRoots(this.#part.content) : undefined
-    if (roots === undefined) this.#hasUnknownRoots = true
-    for (const root of roots ?? []) this.#roots.add(root)
+    if (this.#beginning === undefined) return
+    const beginning = Buffer.concat(this.#beginning)
+    this.#beginning = undefined
+    this.#beginningBytes = 0
+    const endOfHead = /\n\r?\n/.exec(beginning.toString('latin1', 0, headBytesMax))
+    const roots = endOfHead && this.#roots.size < rootsMax && archiveRoots(beginning.subarray(endOfHead.index + endOfHead[0].length))
+    if (roots) for (const root of roots) this.#roots.add(root)
+    else this.#hasUnknownRoots = true
   }
 }

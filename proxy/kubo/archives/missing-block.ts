@@ -1,79 +1,69 @@
-/**
- * Finds the block that a CAR archive lacks. Kubo answers an import only when it has all blocks below the roots, and fetches those that are
- * not in the archive. If no node has one, it waits forever, and blocks garbage collections and other pins meanwhile.
- */
-import { setTimeout as sleep } from 'node:timers/promises'
-import type { ClusterApi } from '../../../src/api/cluster-api.ts'
-import { isFault } from '../../../src/errors.ts'
+/** Finds the block that an upload lacks. Kubo stores uploads without a pin, so it checks neither their roots nor what those link to. */
+import { ClusterError, isFault } from '../../../src/errors.ts'
+import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
+import { storedButNotPinned } from '../../../src/text/stored-upload.ts'
 import type { Cid } from '../../../src/types.ts'
-import type { Upstream } from '../http/upstream.ts'
+import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { ArchiveForm } from './archive-form.ts'
 
-/** Time for Kubo to store the last blocks of an import whose client has left. */
-const abandonedGraceMs = 1_000
+type Kubo = Pick<Upstream, 'text'>
+
+export interface ImportedRoot {
+  readonly cid: Cid
+  /** Why it cannot be pinned, in Kubo's words. Empty if Kubo has its block. */
+  readonly error: string
+}
+
+/** Time for the walk that finds the block. It only improves an error. */
+const searchMs = 60_000
 
 /**
- * Call it when Kubo has been sent the whole archive.
- *
- * @param options.timeoutMs how long a block may be missing
- * @returns the block, or `null` if Kubo has everything
- * @throws the reason of `signal`, or Kubo's error if that names no block
+ * Call it when Kubo has imported the whole form. As in Kubo, a root that is not stored is not searched in the network.
+ * @throws ClusterError `kubo_error` if the roots are unknown; the reason of `signal`
  */
-export async function findMissingBlock(
-  kubo: Pick<Upstream, 'text'>,
-  roots: readonly Cid[],
-  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal }
-): Promise<string | null> {
-  for (let before: string | null = null; ;) {
-    await sleep(timeoutMs / 2, undefined, { signal })
-    let missing: string | null = null
-    let lacksRoot = false
-    for (const root of roots) {
-      const block = await missingBelow(kubo, root, signal)
-      // Without the root Kubo may not have stored the archive yet: it may wait for a garbage collection.
-      if (block === root) lacksRoot = true
-      else missing = block
-      if (missing !== null) break
-    }
-    if (missing === null ? !lacksRoot : missing === before) return missing
-    before = missing
+export async function* importedRoots(
+  kubo: Kubo,
+  { roots }: ArchiveForm,
+  { signal }: Abortable
+): AsyncGenerator<ImportedRoot, void, undefined> {
+  if (roots === undefined) throw kuboError('nothing was pinned, because the roots of an archive cannot be read: its header may have 1 MiB')
+  for (const cid of roots) {
+    const block = await missingIn(kubo, 'block/stat', cid, { signal })
+    signal?.throwIfAborted()
+    yield { cid, error: block === undefined ? '' : `ipld: could not find ${block}` }
   }
 }
 
 /**
- * Whether an import whose client has left ends by itself, because Kubo has all blocks below its roots. Such an import should be left to
- * finish: to pin a root again, Kubo first removes its pin.
- *
- * @throws if `signal` aborts
+ * The error for the client if a root was not pinned.
+ * @param options.partsOption for an archive: the option with which the client sends a part of one
  */
-export async function canFinish(kubo: Pick<Upstream, 'text'>, form: ArchiveForm, signal: AbortSignal): Promise<boolean> {
-  for (;;) {
-    await sleep(abandonedGraceMs, undefined, { signal })
-    if (form.hasUnknownRoots) return false
-    try {
-      for (const root of form.roots) if ((await missingBelow(kubo, root, signal)) !== null) return false
-      return true
-    } catch (error) {
-      signal.throwIfAborted()
-      // A frozen Kubo is asked again, because it goes on with the import when it continues.
-      if (!isFault(error, 'kubo_unreachable')) return false
-    }
-  }
+export async function explainPinFailure(
+  kubo: Kubo,
+  { cid, error }: { readonly cid: Cid; readonly error: unknown },
+  { partsOption, signal }: { readonly partsOption: string | undefined } & Abortable
+): Promise<unknown> {
+  const block = isFault(error, 'timeout') ? await missingIn(kubo, 'dag/stat', cid, { signal: deadline(searchMs, signal) }) : undefined
+  if (block === undefined) return storedButNotPinned(error, cid)
+  const message =
+    partsOption === undefined
+      ? `Kubo has lost block ${block} before ${cid} was pinned, as in a garbage collection that was started in Kubo itself: send it again`
+      : `the archive lacks block ${block}, and no reachable node has it: if it comes in parts, send all but the last with ${partsOption}`
+  return new ClusterError(kuboError(message).fault, message, { cause: error })
 }
 
-/** If a root was pinned before, an aborted import has cost Kubo that pin. A status check makes the peer notice, and pin it again. */
-export async function restorePins(api: Pick<ClusterApi, 'status'>, { roots }: ArchiveForm): Promise<void> {
-  for (const root of roots) await api.status(root, { local: true }).catch(() => {})
+/** Whether {@link explainPinFailure} has found a missing block. */
+export function isMissingBlock(error: unknown): boolean {
+  return isFault(error, 'kubo_error') && isFault(error.cause, 'timeout')
 }
 
-async function missingBelow(kubo: Pick<Upstream, 'text'>, root: Cid, signal: AbortSignal): Promise<string | null> {
+/** `undefined` also if Kubo does not say. */
+async function missingIn(kubo: Kubo, command: 'block/stat' | 'dag/stat', cid: Cid, { signal }: Abortable): Promise<string | undefined> {
   try {
-    await kubo.text('dag/stat', { query: new URLSearchParams({ arg: root, progress: 'false', offline: 'true' }), signal })
-    return null
+    const query = new URLSearchParams({ arg: cid, offline: 'true', ...(command === 'dag/stat' && { progress: 'false' }) })
+    await kubo.text(command, { query, signal })
+    return undefined
   } catch (error) {
-    signal.throwIfAborted()
-    const [, block] = (isFault(error, 'kubo_error') && /could not find (\w+)$/.exec(error.message)) || []
-    if (block === undefined) throw error
-    return block
+    return isFault(error, 'kubo_error') ? /could not find (\w+)$/.exec(error.message)?.[1] : undefined
   }
 }

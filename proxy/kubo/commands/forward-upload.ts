@@ -1,33 +1,34 @@
 /**
  * Sends an upload to Kubo with its form unchanged, so that every option of every Kubo version works, and pins the roots of its response in the cluster.
- * A root's line is held back until the cluster has the pin, and until then Kubo's own pin protects the content. A failure is never
- * left to a trailer, which many clients do not read.
+ * Kubo itself pins nothing: a lease protects the content until the peer has pinned it there. A root's line is held back until the cluster
+ * has the pin. A failure is never left to a trailer, which many clients do not read.
  *
  * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
 import { type ClusterError, isFault } from '../../../src/errors.ts'
-import { AbortScope, aborted } from '../../../src/runtime/lifetime.ts'
-import type { Cid, PinOptions } from '../../../src/types.ts'
+import type { PinOptions } from '../../../src/types.ts'
 import { FormRoots } from '../../http/form-roots.ts'
 import { afterBody, reverseProxyOf } from '../../http/reverse-proxy.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
 import type { ArchiveForm } from '../archives/archive-form.ts'
-import { canFinish, findMissingBlock, restorePins } from '../archives/missing-block.ts'
+import { explainPinFailure, importedRoots } from '../archives/missing-block.ts'
 import { brokenChunk, lastChunk } from '../http/body.ts'
 import type { Exchange } from '../http/connection.ts'
 import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import { type Header, headerText } from '../http/response-writer.ts'
+import { changedQuery, readQuery } from '../http/target.ts'
 import type { UploadConnection } from '../http/upload-connection.ts'
 import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
 import type { UploadLease } from '../leases/upload-lease.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
 import { formOf } from './arguments.ts'
+import type { Call } from './call.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
 import { type CallContext, pinError } from './context.ts'
 import { sendUploadHeartbeats } from './heartbeats.ts'
 import { KuboRoots } from './kubo-roots.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
-import { type Upload, type UploadContext, uploadLine } from './uploads.ts'
+import { isLocalOnly, type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
 interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   /** For the pin of each root. */
@@ -48,7 +49,6 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   readonly lease: UploadLease | undefined
   /** Whether the disk has room for further bytes. If not, `signal` has aborted. */
   readonly fits: (bytes: number) => boolean
-  /** How long Kubo may wait for a block that an archive lacks. */
   readonly pinTimeoutMs: number
   /** Whether the caller has a prefix. */
   readonly isCustomer: boolean
@@ -56,9 +56,12 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   readonly handOver: (outage: ClusterError) => boolean
 }
 
+/** Kubo refuses a longer name of a pin. */
+const nameBytesMax = 255
+
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
-  const { connection, exchange, signal, abandoned, archives, lease, tap } = parts
-  const sent = sendBody(parts, () => archives && parts.tasks.run('watch an import', () => endIfIncomplete(parts, archives)))
+  const { connection, exchange, signal, abandoned, archives, lease, tap, node } = parts
+  const sent = sendBody({ ...parts, head: withoutPin(parts.head, upload, parts.call) })
   const roots = new KuboRoots(parts, { pin: parts.pin, isUnchecked: upload.isUnchecked, mayKeep: mayKeepRoots(upload, parts) })
   const rootOf = upload.rootFinder(sent.form)
   const onLine = (line: string) => {
@@ -66,73 +69,64 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
     const cid = rootOf(JSON.parse(line))
     if (cid !== undefined) roots.add(cid)
   }
-  const onRoot = (cid: Cid) => tap?.onRoot(cid)
-  const hasPinned = async (cid: Cid) => parts.meter?.refusal === undefined && (await isPinnedInKubo(parts, cid))
+  // The roots of archives are known only after Kubo's answer. Each is being pinned by the time the next is read.
+  using unnamed = archives && lease?.extend()
+  async function* importedLines(): AsyncGenerator<string, void, undefined> {
+    for await (const { cid, error } of archives ? importedRoots(node, archives, { signal }) : []) {
+      const line = `${JSON.stringify({ Root: { Cid: { '/': cid }, PinErrorMsg: error } })}\n`
+      lease?.onLine(line)
+      yield line
+    }
+    unnamed?.[Symbol.dispose]()
+  }
+  const context: ForwardParts & UploadContext = {
+    ...parts,
+    roots,
+    importedLines,
+    onRoot: cid => tap?.onRoot(cid),
+    isLastRootWhole: () => parts.meter?.refusal === undefined,
+    explain: (cid, error) => explainPinFailure(node, { cid, error }, { partsOption: archives && 'pin-roots=false', signal })
+  }
   const { response } = exchange
   const onEnd = { onSucceeded: () => lease?.onStored(), onFailed: (text: string) => lease?.permit?.onKuboError?.(text) }
   const answer = new UploadAnswer({ connection, response, signal, endBody: sent.cutOff, onLine, ...onEnd })
   try {
-    await sendAnswer(upload, { ...parts, roots, onRoot, hasPinned }, answer, sent)
+    await sendAnswer(upload, context, answer, sent)
   } finally {
-    const settle = async (): Promise<void> => {
-      // A Kubo that has broken off may have lost the blocks of the roots that it has named.
-      if (!answer.hasReachedEnd) roots.discard()
-      await roots.settle()
-    }
-    if (roots.hasLeftovers || !answer.isWhole) abandoned.take(answer, settle)
-    // The watch of an import ends only with its connection.
-    else if (answer.allowsReuse && sent.isWhole && archives === undefined) connection.release()
+    if (roots.hasLeftovers || !answer.isWhole) {
+      // Kubo may name further roots.
+      const unfinished = lease?.extend()
+      abandoned.take(answer, async () => {
+        using _leased = unfinished
+        // A Kubo that has broken off may have lost the blocks of the roots that it has named.
+        if (!answer.hasReachedEnd) roots.discard()
+        await roots.settle()
+      })
+    } else if (answer.allowsReuse && sent.isWhole) connection.release()
     else answer[Symbol.dispose]()
   }
 }
 
 /**
  * Whether the roots of a failed upload become pins although its client was not told of them. Those of a customer would use up its quota.
- * Unchecked ones may fail every garbage collection, and those of a relayed upload may not have the CIDs that its own Kubo would give.
+ * Unchecked ones may fail every garbage collection, those of an archive may wait for blocks, and those of a relayed upload may not have
+ * the CIDs that its own Kubo would give.
  */
-function mayKeepRoots({ isUnchecked }: Upload, { isCustomer, checkEntry }: ForwardParts): boolean {
-  return !isUnchecked && !isCustomer && checkEntry === undefined
+function mayKeepRoots({ isUnchecked, takesArchives }: Upload, { isCustomer, checkEntry }: ForwardParts): boolean {
+  return !isUnchecked && !takesArchives && !isCustomer && checkEntry === undefined
 }
 
-async function isPinnedInKubo({ node, signal }: ForwardParts, cid: Cid): Promise<boolean> {
-  try {
-    await node.text('pin/ls', { query: new URLSearchParams({ arg: cid, type: 'recursive' }), signal })
-    return true
-  } catch {
-    return false
-  }
-}
-
-/**
- * Ends an import that waits for a block, because it holds up garbage collections and the pins behind them: after `pinTimeoutMs`, or as soon
- * as the call is over. Call it when Kubo has been sent the whole body.
- */
-async function endIfIncomplete(parts: ForwardParts, archives: ArchiveForm): Promise<void> {
-  const { api, node, pinTimeoutMs } = parts
-  const upstream = parts.connection.socket
-  if (upstream.destroyed) return
-  const closed = new AbortController()
-  upstream.once('close', () => closed.abort())
-  using wanted = new AbortScope([parts.signal, parts.exchange.signal, closed.signal])
-  const { signal } = wanted
-  // If Kubo cannot tell, it is up to the client how long to wait.
-  const block = await findMissingBlock(node, archives.roots, { timeoutMs: pinTimeoutMs, signal }).catch(() => null)
-  if (block === null) {
-    await aborted(signal)
-    // It throws if the import has ended meanwhile.
-    if (await canFinish(node, archives, closed.signal).catch(() => true)) return
-    upstream.destroy()
-  } else {
-    const message = `the archive lacks block ${block}, and no reachable node has it: if it comes in parts, import all but the last with pin-roots=false`
-    upstream.destroy(kuboError(message))
-  }
-  await restorePins(api, archives)
+/** The request head with the pin switched off. Options that Kubo refuses stay, so that the client gets Kubo's error. */
+function withoutPin(head: string, { pinFlag }: Upload, call: Call): string {
+  if (pinFlag === undefined || (isLocalOnly(call) && readQuery(call.query).has(pinFlag))) return head
+  const name = Buffer.byteLength(call.text('pin-name') ?? '') > nameBytesMax ? [] : ['pin-name']
+  return head.replace(/(?<=\?)[^ ]*/, query => changedQuery(query, [pinFlag, ...name], [[pinFlag, 'false']]))
 }
 
 interface SentBody {
   readonly form: FormRoots
   readonly isWhole: boolean
-  /** Has Kubo fail instead of storing the rest, unless it has got the whole body. It still names the roots that it has pinned. */
+  /** Has Kubo fail instead of storing the rest, unless it has got the whole body. It still names the roots that it has stored. */
   readonly cutOff: () => void
 }
 
@@ -140,7 +134,7 @@ interface SentBody {
  * Streams the body in chunks of its own, so that it decides where and how the body ends. Once Kubo has closed the connection, the rest is
  * discarded.
  */
-function sendBody({ exchange, call, connection, head, meter, archives, tap, lease, fits }: ForwardParts, onEnd: () => void): SentBody {
+function sendBody({ exchange, call, connection, head, meter, archives, tap, lease, fits }: ForwardParts): SentBody {
   const upstream = connection.socket
   let hasEnded = false
   const send = (...pieces: readonly (string | Buffer)[]): void => {
@@ -152,20 +146,18 @@ function sendBody({ exchange, call, connection, head, meter, archives, tap, leas
   const end = (isWhole: boolean) => {
     if (hasEnded) return
     hasEnded = true
-    // Kubo notices by itself that an archive is cut off, and after a broken chunk it would not notice a disconnect.
-    if (!upstream.destroyed) send(isWhole || archives ? lastChunk : brokenChunk)
-    onEnd()
+    if (!upstream.destroyed) send(isWhole ? lastChunk : brokenChunk)
   }
   const sent = { form: formRootsOf({ exchange, call }), isWhole: false, cutOff: () => end(false) }
   send(head)
   connection.on('drain', () => exchange.resumeBody())
   connection.on('close', () => exchange.resumeBody())
   exchange.consumeBody({
-    content: received => {
+    content: bytes => {
       if (hasEnded || upstream.destroyed) return
-      if (!fits(received.length) || meter?.read(received) === false) return sent.cutOff()
-      const bytes = archives?.read(received) ?? received
+      if (!fits(bytes.length) || meter?.read(bytes) === false) return sent.cutOff()
       if (bytes.length === 0) return
+      archives?.read(bytes)
       if (call.name === 'add') sent.form.read(bytes)
       send(`${bytes.length.toString(16)}\r\n`, bytes, '\r\n')
       tap?.read(bytes)

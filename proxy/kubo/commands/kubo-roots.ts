@@ -1,37 +1,42 @@
 /**
- * The pins that Kubo makes for one upload. None may stay in Kubo alone, where `pin/ls` does not show it and it would later count as manual.
- * So if the call ends early, its other roots still become pins of the cluster, as one Kubo would have them, or else Kubo's pins are removed.
+ * The roots that Kubo has stored for one upload. They have no pin until the peer makes one, so each extends the lease until then.
+ * If the call ends early, its other roots still become pins of the cluster, as one Kubo would have them, or else they are garbage.
  */
 
 import type { AgreedPin, PinCall } from '../../../src/api/core.ts'
-import { isFault, messageOf } from '../../../src/errors.ts'
+import { isFault } from '../../../src/errors.ts'
 import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
 import type { Cid, PinOptions } from '../../../src/types.ts'
+import type { UploadLease } from '../leases/upload-lease.ts'
 import type { CallContext } from './context.ts'
 import { rollBack } from './roll-back.ts'
+
+interface KuboRootsParts extends CallContext {
+  readonly lease: Pick<UploadLease, 'extend'> | undefined
+}
 
 interface KuboRootsSettings {
   /** For the pin of each root. */
   readonly pin: PinOptions
-  /** Kubo pins the roots without decoding what they link to. */
+  /** Kubo stores the roots without decoding what they link to. */
   readonly isUnchecked: boolean | undefined
   /** Whether roots that the client was not told of may become pins. */
   readonly mayKeep: boolean
 }
 
 export class KuboRoots {
-  readonly #context: CallContext
+  readonly #context: KuboRootsParts
   readonly #options: PinCall
-  /** Roots that Kubo has named, and that the cluster has not taken over. */
-  readonly #left = new Set<Cid>()
+  /** Roots that Kubo has named, and that the cluster has not been given, with their extensions of the lease. */
+  readonly #left = new Map<Cid, Disposable | undefined>()
   #mayKeep: boolean
 
-  constructor(context: CallContext, { pin, isUnchecked, mayKeep }: KuboRootsSettings) {
+  constructor(context: KuboRootsParts, { pin, isUnchecked, mayKeep }: KuboRootsSettings) {
     this.#context = context
     this.#mayKeep = mayKeep
     const name = context.call.text('pin-name')
-    const uploaded = { isUploaded: true, isUnchecked, uploadBegan: Date.now() }
+    const uploaded = { isUploaded: true, isUnchecked, isComplete: context.call.name === 'add' }
     this.#options = { ...pin, ...uploaded, existing: 'renew', mode: 'recursive', ...(name && { name }) }
   }
 
@@ -41,56 +46,60 @@ export class KuboRoots {
 
   /** Call it as soon as Kubo has named the root. */
   add(cid: Cid): void {
-    this.#left.add(cid)
+    if (!this.#left.has(cid)) this.#left.set(cid, this.#context.lease?.extend())
   }
 
-  /** From now on, roots that the client was not told of lose their pins. */
+  /** From now on, roots that the client was not told of get no pins, or lose them. */
   discard(): void {
     this.#mayKeep = false
   }
 
   /** Pins a root in the cluster. Also if this peer knows a pin of it: another peer may have removed that pin a moment ago. */
   pin(cid: Cid, turn: RootTurn): Promise<AgreedPin> {
-    const { api, tasks } = this.#context
-    this.#left.delete(cid)
-    const pinning = api.pin(cid, { ...this.#options, turn, signal: this.#keeps ? tasks.signal : turn.signal })
+    const signal = this.#keeps ? this.#context.tasks.signal : turn.signal
+    const pinning = this.#pinUnderLease(cid, { turn, signal })
+    this.#forget(cid)
     pinning.catch(error => {
       // Nothing is pinned behind a root that the cluster refuses.
       if (error !== turn.signal.reason) this.discard()
     })
-    turn.onDrop(() => this.#onDropped(cid, pinning))
+    turn.onDrop(() => this.#onDropped(pinning))
     return pinning
   }
 
-  /** Takes over or removes Kubo's pins of the remaining roots. Call it when Kubo is done. Never rejects. */
+  /** Pins the remaining roots, or gives them up. Call it when Kubo is done. Never rejects. */
   async settle(): Promise<void> {
     const { signal } = this.#context.tasks
-    const items = () => [...this.#left].map(cid => ({ cid }))
-    // A root that fails ends this pass, and the next one removes the pins behind it.
+    const items = () => [...this.#left.keys()].map(cid => ({ cid }))
     if (this.#keeps) await Array.fromAsync(sideBySide({ items, run: ({ cid }, turn) => this.pin(cid, turn), signal })).catch(() => {})
-    for (const cid of this.#left) await this.#release(cid)
+    for (const cid of this.#left.keys()) this.#forget(cid)
   }
 
-  /** A frozen Kubo makes its pins when it continues. By then another member may have taken the upload, and its client removed the pins. */
+  /** A frozen Kubo stores its upload when it continues. By then another member may have taken the upload, and its client removed the pins. */
   get #keeps(): boolean {
     return this.#mayKeep && !isFault(this.#context.signal.reason, 'kubo_unreachable')
   }
 
-  async #onDropped(cid: Cid, pinning: Promise<AgreedPin>): Promise<void> {
-    const { api, tasks } = this.#context
-    if (!this.#keeps) return rollBack(api, pinning, { tasks })
-    // The window agrees nothing after the call has ended. If this attempt fails too, the peer removes Kubo's pin.
-    await pinning.catch(() => api.pin(cid, { ...this.#options, signal: tasks.signal })).catch(() => {})
+  #forget(cid: Cid): void {
+    this.#left.get(cid)?.[Symbol.dispose]()
+    this.#left.delete(cid)
   }
 
-  /** Has this peer remove Kubo's pin, unless the cluster wants it. */
-  async #release(cid: Cid): Promise<void> {
-    const { api, log } = this.#context
-    // By the name the peer recognises a pin of its own that the upload has renamed.
-    const { uploadBegan, name } = this.#options
-    // No pin has this version, so the cluster changes nothing.
-    await api.pin(cid, { isUploaded: true, uploadBegan, version: -1, ...(name && { name }) }).catch(error => {
-      if (!isFault(error, 'conflict')) log.warn({ cid, reason: messageOf(error) }, 'Kubo keeps a pin of a failed upload')
-    })
+  async #pinUnderLease(cid: Cid, options: Pick<PinCall, 'turn' | 'signal'>): Promise<AgreedPin> {
+    const { api, lease, tasks } = this.#context
+    using _leased = lease?.extend()
+    try {
+      return await api.pin(cid, { ...this.#options, ...options })
+    } catch (error) {
+      // The window agrees nothing after the call has ended.
+      if (!this.#keeps || error !== options.turn?.signal?.reason) throw error
+      return await api.pin(cid, { ...this.#options, signal: tasks.signal })
+    }
+  }
+
+  async #onDropped(pinning: Promise<AgreedPin>): Promise<void> {
+    const { api, tasks } = this.#context
+    if (!this.#keeps) return rollBack(api, pinning, { tasks })
+    await pinning.catch(() => {})
   }
 }

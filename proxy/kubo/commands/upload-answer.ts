@@ -183,10 +183,7 @@ export class UploadAnswer implements Disposable {
   }
 }
 
-/**
- * Lets Kubo finish uploads that it has whole, though their clients have left. If a root is pinned already, Kubo removes that pin, checks the blocks, and
- * pins again (boxo, `doPinRecursive`): aborted in between, it would lose a pin that another client relies on.
- */
+/** Lets Kubo finish uploads that it has whole, though their clients have left, so that a large one need not be sent again. */
 export class AbandonedUploads {
   readonly #tasks: Pick<Tasks, 'run'>
   #count = 0

@@ -3,16 +3,17 @@
  * XML. Kubo gets the files from `forward-upload.ts`.
  */
 
-import { messageOf } from '../../../src/errors.ts'
+import { isFault, messageOf } from '../../../src/errors.ts'
 import { unlessAborted } from '../../../src/runtime/lifetime.ts'
 import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
 import { parseCid, tryCid } from '../../../src/text/codec.ts'
-import { pinnedButNotCopied, storedButNotPinned } from '../../../src/text/stored-upload.ts'
+import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { FormRoots } from '../../http/form-roots.ts'
-import { kuboError } from '../http/upstream.ts'
-import type { Call } from './call.ts'
+import { isMissingBlock } from '../archives/missing-block.ts'
+import { readQuery } from '../http/target.ts'
+import { type Call, parseKuboFlag } from './call.ts'
 import { cidText } from './cid-text.ts'
 import { xmlText } from './command-answer.ts'
 import { type CallContext, waitForPeers } from './context.ts'
@@ -24,13 +25,15 @@ import type { UploadAnswer } from './upload-answer.ts'
 export interface Upload {
   /** The lines to send, in order. One that names a root comes when the cluster has the pin of this root. */
   lines(context: UploadContext, answer: UploadAnswer, form: FormRoots): AsyncGenerator<string, void, undefined>
-  /** For one reader of the answer: gets each line in order, and returns the root that it names, which Kubo pins. */
+  /** For one reader of the answer: gets each line in order, and returns the root that it names. */
   rootFinder(form: FormRoots): (line: Line) => Cid | undefined
-  /** The files are CAR archives. To pin their roots, Kubo fetches the blocks that they lack. */
+  /** The flag with which Kubo would pin the roots itself. It is switched off, because Kubo would replace a manual pin without a trace. */
+  readonly pinFlag: 'pin' | 'pin-roots' | undefined
+  /** The files are CAR archives, whose headers name the roots. */
   readonly takesArchives?: boolean
   /** Flags that are switched on for Kubo, whatever the client says. */
   readonly kuboFlags?: readonly string[]
-  /** Kubo pins the roots without decoding what they link to. */
+  /** Kubo stores the roots without decoding what they link to. */
   readonly isUnchecked?: boolean | undefined
   /** A line as Kubo prints it with `encoding=text`, and with `encoding=xml`. */
   text(line: Line): string
@@ -39,10 +42,14 @@ export interface Upload {
 
 export interface UploadContext extends CallContext {
   readonly roots: KuboRoots
-  /** Called when the cluster takes over Kubo's pin of a root. */
+  /** Called right before a root is pinned. */
   readonly onRoot: (cid: Cid) => void
-  /** Whether Kubo has pinned the last root that it named before its error, of a body that it got as it was sent. */
-  readonly hasPinned: (cid: Cid) => Promise<boolean>
+  /** Whether the last root that Kubo has named before its error is what the client has sent. */
+  readonly isLastRootWhole: () => boolean
+  /** The lines with which Kubo would name the roots of the archives, if it pinned them. */
+  readonly importedLines: () => AsyncIterable<string>
+  /** The error for the client if a root was not pinned. */
+  readonly explain: (cid: Cid, error: unknown) => Promise<unknown>
   /** Gets each file and folder of `add`, before its root is pinned. If it throws, the upload fails. */
   readonly checkEntry?: ((path: string, cid: string) => void) | undefined
 }
@@ -72,10 +79,6 @@ interface Root {
   readonly PinErrorMsg?: string
 }
 
-const blockBytesMax = 2 << 20
-const blockTooLarge =
-  "produced block is over 2MiB: big blocks can't be exchanged with other peers. consider using UnixFS for automatic chunking of bigger files, or pass --allow-big-block to override"
-
 /** A line as the client has asked for it. @param line of Kubo's JSON, with its line end, and with each CID as Kubo pins it */
 export function uploadLine(upload: Upload, { format, cidBase }: Pick<Call, 'format' | 'cidBase'>, line: string): string {
   // Where Kubo writes a CID as a link, only the text form has the client's base.
@@ -90,8 +93,8 @@ export function uploadLine(upload: Upload, { format, cidBase }: Pick<Call, 'form
 export function withoutPins(upload: Upload): Upload {
   return {
     ...upload,
+    pinFlag: undefined,
     takesArchives: false,
-    kuboFlags: [],
     async *lines({ call }, answer) {
       for await (const line of answer.lines()) if (!isSilent(call)) yield line
     },
@@ -100,6 +103,7 @@ export function withoutPins(upload: Upload): Upload {
 }
 
 export const add: Upload = {
+  pinFlag: 'pin',
   async *lines(context, answer, form) {
     const { call } = context
     const lines = pinRoots(context, addedEntries(context, answer, form))
@@ -118,9 +122,8 @@ export const add: Upload = {
 
 export const blockPut: Upload = {
   isUnchecked: true,
-  // Kubo would pin a block that is too large, and then fail without naming it. So the proxy checks the size.
-  kuboFlags: ['allow-big-block'],
-  lines: (context, answer, form) => pinRoots(context, entriesOf(blockPut, withinBlockLimit(answer.lines(), context.call), form)),
+  pinFlag: 'pin',
+  lines: (context, answer, form) => pinRoots(context, entriesOf(blockPut, answer.lines(), form)),
   rootFinder:
     () =>
     ({ Key = '' }) =>
@@ -130,6 +133,7 @@ export const blockPut: Upload = {
 }
 
 export const dagPut: Upload = {
+  pinFlag: 'pin',
   isUnchecked: true,
   async *lines(context, answer, form) {
     // Kubo names a node before it has stored it. Only an answer that ends without an error says that it has.
@@ -146,10 +150,12 @@ export const dagPut: Upload = {
 }
 
 export const dagImport: Upload = {
+  pinFlag: 'pin-roots',
   takesArchives: true,
   // A root that cannot be pinned does not end the command: its line contains the error, and the other roots follow.
+  // Only a missing block does, because each further root could wait as long.
   async *lines(context, answer, form) {
-    const lines = pinRoots(context, entriesOf(dagImport, answer.lines(), form), {
+    const lines = pinRoots(context, entriesOf(dagImport, importLines(context, answer), form), {
       failedLine: (line, error) => line.replace('"PinErrorMsg":""', `"PinErrorMsg":${JSON.stringify(messageOf(error))}`)
     })
     for await (const line of lines) if (!isSilent(context.call)) yield line
@@ -174,12 +180,17 @@ function isSilent(call: Call): boolean {
   return call.flag('silent', false) && (call.name === 'add' || call.format === 'text')
 }
 
-/** @throws ClusterError with Kubo's message, at the first block that is too large */
-async function* withinBlockLimit(lines: AsyncIterable<string>, call: Call): AsyncGenerator<string, void, undefined> {
-  for await (const line of lines) {
-    if (Number((JSON.parse(line) as Line).Size) > blockBytesMax && !call.flag('allow-big-block', false)) throw kuboError(blockTooLarge)
-    yield line
-  }
+/** A Kubo that has this option of `dag/import` pins nothing with it. */
+export function isLocalOnly({ name, query }: Call): boolean {
+  const values = readQuery(query).get('local-only') ?? []
+  return name === 'dag/import' && values.some(value => parseKuboFlag(value) !== false)
+}
+
+/** The roots come before the statistics, which are the only line of Kubo. */
+async function* importLines({ call, importedLines }: UploadContext, answer: UploadAnswer): AsyncGenerator<string, void, undefined> {
+  const statistics = await Array.fromAsync(answer.lines())
+  if (answer.isClean && !isLocalOnly(call)) yield* importedLines()
+  yield* statistics
 }
 
 async function* entriesOf(
@@ -191,7 +202,7 @@ async function* entriesOf(
   for await (const line of lines) yield { line, cid: rootOf(JSON.parse(line) as Line) }
 }
 
-/** Kubo pins a root of `add` when the next entry begins or the answer ends. Until then that root is held back, and after an error Kubo is asked. */
+/** Kubo has finished a root of `add` when the next entry begins or the answer ends. Until then that root is held back. */
 async function* addedEntries(context: UploadContext, answer: UploadAnswer, form: FormRoots): AsyncGenerator<Entry, void, undefined> {
   const rootOf = add.rootFinder(form)
   let held: (Entry & { readonly cid: Cid; readonly of: string }) | null = null
@@ -208,7 +219,7 @@ async function* addedEntries(context: UploadContext, answer: UploadAnswer, form:
     else held = { line, cid, of: Name }
   }
   if (held === null || !answer.isWhole) return
-  if (answer.isClean || (await context.hasPinned(held.cid))) yield held
+  if (answer.isClean || context.isLastRootWhole()) yield held
   else context.roots.discard()
 }
 
@@ -227,7 +238,7 @@ function pinRoots(
       if (cid !== undefined) await pinRoot(context, cid, turn)
       return line
     } catch (error) {
-      if (failedLine === undefined) throw error
+      if (failedLine === undefined || isMissingBlock(error)) throw error
       turn.signal.throwIfAborted()
       return failedLine(line, error)
     }
@@ -240,9 +251,12 @@ async function pinRoot(context: UploadContext, cid: Cid, turn: RootTurn): Promis
   context.onRoot(cid)
   const pinning = context.roots.pin(cid, turn)
   // The cluster asks Kubo about its pin, and a frozen Kubo would hold up the end of the call.
-  await unlessAborted(pinning, signal).catch(error => Promise.reject(storedButNotPinned(error, cid)))
+  await unlessAborted(pinning, signal).catch(async error => Promise.reject(await context.explain(cid, error)))
   turn.pass()
-  await waitForPeers({ ...context, signal }, cid).catch(error => Promise.reject(pinnedButNotCopied(error, cid)))
+  await waitForPeers({ ...context, signal }, cid).catch(error => {
+    // An unpin that follows the agreement comes after the upload, as it could with one Kubo.
+    if (!isFault(error, 'not_pinned')) throw pinnedButNotCopied(error, cid)
+  })
 }
 
 function fields(values: Readonly<Record<string, string | number>>): string {

@@ -19,17 +19,19 @@ export class UploadLease implements Disposable {
   readonly permit: UploadPermit | undefined
   readonly #leases: Pick<LeaseApi, 'onUploaded'>
   readonly #pins: boolean
-  /** `undefined` if Kubo's own pins cover all that the upload stores. */
-  readonly #lease: Lease | undefined
+  /** Kubo stores every upload without a pin. */
+  readonly #lease: Lease
   readonly #archives: ImportedBlocks | undefined
   #hasNamed = false
   #hasUnpinnedRoot = false
+  #outcome: 'stored' | 'failed' | undefined
+  #extensions = 0
   #hasEnded = false
 
   private constructor(
     leases: Pick<LeaseApi, 'onUploaded'>,
     { command, pins, boundary }: LeasedUpload,
-    { lease, permit }: { readonly lease: Lease | undefined; readonly permit: UploadPermit | undefined }
+    { lease, permit }: { readonly lease: Lease; readonly permit: UploadPermit | undefined }
   ) {
     this.permit = permit
     this.#leases = leases
@@ -49,14 +51,14 @@ export class UploadLease implements Disposable {
     using held = new DisposableStack()
     const early = kind === 'unpinned' ? held.adopt(await uploads.lease(kind, upload), endAfterFailure) : undefined
     const permit = held.use(await uploads.admit(upload.port, upload))
-    const lease = early ?? (kind && (await uploads.lease(kind, upload)))
+    const lease = early ?? (await uploads.lease(kind, upload))
     held.move()
     return new UploadLease(uploads, upload, { lease, permit })
   }
 
   /** See `Lease.signal`. */
-  get signal(): AbortSignal | undefined {
-    return this.#lease?.signal
+  get signal(): AbortSignal {
+    return this.#lease.signal
   }
 
   /** Call it with each piece of the form that Kubo gets. */
@@ -71,25 +73,41 @@ export class UploadLease implements Disposable {
     for (const cid of hasFailed ? [] : cidsIn(line)) {
       this.#hasNamed = true
       if (this.#pins) this.#leases.onUploaded(cid)
-      else this.#lease?.keep(cid)
+      else this.#lease.keep(cid)
     }
   }
 
   /** Call it when Kubo has answered to the end without an error. */
   onStored(): void {
-    const lease = this.#lease
-    if (this.#hasEnded || lease === undefined) return
-    this.#hasEnded = true
-    const isCovered = this.#hasNamed && !this.#hasUnpinnedRoot && (this.#archives?.areBelowRoots ?? true)
-    if (isCovered || this.#archives?.keepBy(lease)) lease.markKnown()
-    lease[Symbol.dispose]()
+    this.#outcome ??= 'stored'
+    this.#endIfDone()
+  }
+
+  /** Keeps the lease until the result is disposed of, also beyond the end of the call. It is for a root that has no pin in Kubo yet. */
+  extend(): Disposable {
+    const extension = new DisposableStack()
+    this.#extensions++
+    extension.defer(() => {
+      this.#extensions--
+      this.#endIfDone()
+    })
+    return extension
   }
 
   /** What a failed upload has stored beyond the CIDs that its client got is garbage. */
   [Symbol.dispose](): void {
-    if (!this.#hasEnded && this.#lease !== undefined) endAfterFailure(this.#lease)
-    this.#hasEnded = true
+    this.#outcome ??= 'failed'
+    this.#endIfDone()
     this.permit?.[Symbol.dispose]()
+  }
+
+  #endIfDone(): void {
+    const lease = this.#lease
+    if (this.#hasEnded || this.#outcome === undefined || this.#extensions > 0) return
+    this.#hasEnded = true
+    const isCovered = this.#hasNamed && !this.#hasUnpinnedRoot && (this.#archives?.areBelowRoots ?? true)
+    if (this.#outcome === 'failed' || isCovered || this.#archives?.keepBy(lease)) lease.markKnown()
+    lease[Symbol.dispose]()
   }
 }
 
@@ -98,8 +116,7 @@ function endAfterFailure(lease: Lease): void {
   lease[Symbol.dispose]()
 }
 
-function kindOf({ command, pins, changesMfs }: LeasedUpload): LeaseKind | undefined {
+function kindOf({ pins, changesMfs }: LeasedUpload): LeaseKind {
   if (changesMfs) return 'mfs'
-  if (!pins) return 'unpinned'
-  return command === 'dag/import' ? 'import' : undefined
+  return pins ? 'import' : 'unpinned'
 }

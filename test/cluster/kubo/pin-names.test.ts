@@ -25,7 +25,7 @@ for (const areAllNamed of [false, true])
       assert.deepEqual([...world.fake.pins], [[two, { mode: 'recursive', name: 'mine' }]])
     })
 
-test('an upload leaves an old Kubo with its pin, whether or not that Kubo has named it', async () => {
+test('an upload leaves an old Kubo with its pin, whether or not it has a name', async () => {
   await using world = await TrackerWorld.open()
   world.fake.version = '0.37.0'
   world.tracker.start()
@@ -34,8 +34,8 @@ test('an upload leaves an old Kubo with its pin, whether or not that Kubo has na
     [one, 'campaign'],
     [two, '']
   ] as const) {
-    world.fake.pins.set(cid, { mode: 'recursive', name })
-    await world.tracker.adopt(cid, 'campaign')
+    using _retained = world.tracker.retain(cid)
+    await world.tracker.keep({ cid, mode: 'recursive', name }, { upload: { isSmall: true } })
     world.want(cid, { name: 'campaign' })
     await world.untilStatus(cid, 'pinned')
     world.release(cid)

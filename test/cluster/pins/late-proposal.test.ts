@@ -20,7 +20,6 @@ test('the pin of an abandoned upload cannot be agreed after its copy was removed
     client.abort(new Error('the client has left'))
     return Promise.reject(new Error('the call is still in transit'))
   })
-  kubo.pins.set(cid, { mode: 'recursive', name: '' })
   await assert.rejects(peer.pin(cid, { isUploaded: true, signal: client.signal }), /has left/)
   await until('the copy is removed', () => !kubo.pins.has(cid))
 

@@ -70,11 +70,10 @@ class Agreed {
       },
       tracker: {
         ...idleTracker,
-        adopt: async () => {
-          this.reported.push(`adopt before ${this.proposals + 1}`)
-          return this.isUploadPinned
+        keep: async () => {
+          this.reported.push(`keep before ${this.proposals + 1}`)
+          if (!this.isUploadPinned) throw new Error('a block is missing')
         },
-        keep: async () => Promise.reject(new Error('a block is missing')),
         reconcile: async () => void this.reported.push(`reconcile after ${this.proposals}`)
       }
     },
@@ -126,19 +125,19 @@ test('a pin takes the default factors and as many peers as it wants; a path is p
   assert.equal(pin.name, 'site')
 })
 
-test("an upload's pin in Kubo is the cluster's before it is agreed, and compared afterwards, also when it is not agreed", async () => {
+test('an upload is pinned in Kubo before it is agreed, and compared afterwards, also when it is not agreed', async () => {
   const agreed = new Agreed()
   agreed.meanwhile = () => {}
   const { allocations } = await agreed.verbs.pin(cid, { isUploaded: true, replicationMin: 1, replicationMax: 1 })
-  assert.deepEqual([allocations, agreed.reported], [['peer-1'], ['adopt before 1', 'reconcile after 1']])
+  assert.deepEqual([allocations, agreed.reported], [['peer-1'], ['keep before 1', 'reconcile after 1']])
   agreed.meanwhile = () => {
     throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'no leader')
   }
   await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }))
-  assert.deepEqual(agreed.reported.slice(2), ['adopt before 2', 'reconcile after 2'])
+  assert.deepEqual(agreed.reported.slice(2), ['keep before 2', 'reconcile after 2'])
 })
 
-test('an upload that an unpin has taken from Kubo meanwhile fails unless Kubo can pin it again', async () => {
+test('an upload that Kubo cannot pin is not proposed', async () => {
   const agreed = new Agreed()
   agreed.isUploadPinned = false
   await assert.rejects(agreed.verbs.pin(cid, { isUploaded: true }), /a block is missing/)

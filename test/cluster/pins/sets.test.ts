@@ -143,10 +143,9 @@ const fates = ['sound', 'sound', 'sound', 'invalid', 'refused by a holder', 'sta
 
 test('in a set that fails half-way, each upload ends as it would alone', async () => {
   await using cluster = await startCluster({ peers: 3 })
-  const [receiver, holder] = [cluster.member(0).kubo, cluster.member(1).kubo]
+  const holder = cluster.member(1).kubo
   let roots = 0
   const upload = async (cid: Cid, name = ''): Promise<string> => {
-    receiver.pins.set(cid, { mode: 'recursive', name: '' })
     try {
       await cluster.pin(cid, { isUploaded: true, name, replicationMin: 3, replicationMax: 3 })
       await Array.fromAsync(cluster.follow(cid, { isBlind: true }))

@@ -97,9 +97,9 @@ const scripts: Readonly<Record<string, readonly [script: readonly (OperationEven
     { state: 'queued', attempts: 0, error: '' }
   ],
   'an unpin cannot be cancelled': [[release(1), cancel], { state: 'queued', status: 'unpin_queued' }],
-  'an upload stays ours when its operation is replaced': [
-    [want(1), { type: 'learned', facts: { isAdopted: true } }, release(2)],
-    { state: 'queued', isAdopted: true }
+  'an unpin knows that it follows an interrupted pin of an upload': [
+    [{ type: 'schedule', pin: null, history: { followsPin: true } }],
+    { state: 'queued', followsPin: true }
   ]
 }
 

@@ -77,40 +77,34 @@ test('an interrupted pin is removed if Kubo completes it after a sweep', async (
   await until('the copy to go', () => !world.fake.pins.has(cid))
 })
 
-test('long after an interrupted pin, a copy stays ours if an upload drops its name', async () => {
+const uploaded = { cid, mode: 'recursive', name: 'uploaded' } as const
+
+test('an upload whose pin is agreed late is looked up again, because Kubo may have lost the pin', async () => {
   await using world = await TrackerWorld.open()
-  await interruptAndSweep(world)
-  await world.clock.sleep(60_000)
-  world.want(cid, { name: 'second' })
+  using _retained = world.tracker.retain(cid)
+  await world.tracker.keep(uploaded, { upload: { isSmall: true } })
+  world.fake.pins.delete(cid)
+  await world.clock.sleep(lookupValidMs + 100)
+
+  world.want(cid)
   await world.untilStatus(cid, 'pinned')
 
-  world.fake.pins.set(cid, { mode: 'recursive', name: '' })
-  await world.tracker.adopt(cid)
-  world.want(cid, { name: 'second' })
-  await world.idle()
-  world.release(cid)
-
-  await until('the copy to go', () => !world.fake.pins.has(cid))
+  assert.ok(world.fake.pins.has(cid))
 })
 
-for (const [what, knewIt] of [['the cluster had the CID before', true] as const, ['its pin is agreed late', false] as const]) {
-  test(`an upload is looked up again if ${what}, because Kubo may have lost the pin`, async () => {
-    await using world = await TrackerWorld.open()
-    if (knewIt) {
-      world.want(cid)
-      await world.untilStatus(cid, 'pinned')
-      world.release(cid)
-      await world.untilStatus(cid, 'unpinned')
-    }
-    world.fake.pins.set(cid, { mode: 'recursive', name: '' })
-    using _retained = world.tracker.retain(cid)
-    assert.ok(await world.tracker.adopt(cid))
-    world.fake.pins.delete(cid)
-    if (!knewIt) await world.clock.sleep(lookupValidMs + 100)
+test('the pin of an aborted upload is removed, also if Kubo completes it late', async () => {
+  await using world = await TrackerWorld.open()
+  world.tracker.start()
+  await world.idle()
+  world.fake.faults.set('pin/add', { type: 'hang' })
+  const client = new AbortController()
+  const keeping = world.tracker.keep(uploaded, { upload: { isSmall: false }, signal: client.signal })
+  await until('Kubo is asked', () => world.fake.pinned.includes(cid))
+  client.abort(new Error('the client has left'))
+  await assert.rejects(keeping, /has left/)
+  await world.clock.sleep(1_000)
 
-    world.want(cid)
-    await world.untilStatus(cid, 'pinned')
+  world.fake.pins.set(cid, { mode: 'recursive', name: 'uploaded' })
 
-    assert.ok(world.fake.pins.has(cid))
-  })
-}
+  await until('the pin to go', () => !world.fake.pins.has(cid))
+})

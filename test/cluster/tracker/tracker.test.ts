@@ -274,117 +274,16 @@ test('a manual pin stays that is direct in place of a recursive one, or is made 
   await world.untilStatus(replaced, 'pinned')
   world.fake.pins.set(replaced, { mode: 'direct', name: 'mine' })
   world.release(replaced)
-  world.fake.pins.set(uploaded, { mode: 'recursive', name: 'campaign' })
-  await world.tracker.adopt(uploaded, 'campaign')
+  const retained = new DisposableStack()
+  retained.use(world.tracker.retain(uploaded))
+  await world.tracker.keep({ cid: uploaded, mode: 'recursive', name: 'campaign' }, { upload: { isSmall: true } })
   world.fake.pins.set(uploaded, { mode: 'recursive', name: 'mine' })
   world.want(uploaded, { name: 'campaign' })
   await world.untilStatus(uploaded, 'pinned')
+  retained.dispose()
   world.release(uploaded)
   await world.idle()
   assert.deepEqual([...world.fake.pins.keys()], [replaced, uploaded])
-})
-
-test('an upload leaves Kubo also if the cluster knows it by another name, as with a prefix or after a refusal', async () => {
-  await using world = await TrackerWorld.open()
-  world.tracker.start()
-  await until('the first sweep', () => world.tracker.recordsAgeMs !== null)
-  for (const asked of ['site/index', undefined]) {
-    const cid = inline(`uploaded as ${asked}`)
-    world.fake.pins.set(cid, { mode: 'recursive', name: 'index' })
-    await world.tracker.adopt(cid, asked)
-    await world.tracker.reconcile(cid)
-  }
-  await world.idle()
-  assert.deepEqual([...world.fake.pins], [])
-})
-
-/** What the tracker is doing with a pin when an upload of the same CID gives it another name. */
-const meetings: Record<string, (world: TrackerWorld, cid: Cid) => Promise<unknown>> = {
-  'it is being renewed': async (world, cid) => {
-    world.fake.faults.set('pin/ls', { type: 'hang' })
-    world.want(cid, { name: 'ann/old' })
-    await world.clock.sleep(100)
-    world.fake.faults.clear()
-  },
-  'its unpin asks the other peers': async (world, cid) => {
-    const asked = Promise.withResolvers<void>()
-    world.onSpared = () => {
-      asked.resolve()
-      return world.clock.sleep(100)
-    }
-    world.release(cid)
-    await asked.promise
-  },
-  'its unpin has just seen that name': async (world, cid) => {
-    world.release(cid)
-    await world.idle()
-  }
-}
-
-for (const [meeting, happen] of Object.entries(meetings))
-  test(`an upload that renames our pin while ${meeting} stays until its own pin is agreed, and goes with that`, async () => {
-    await using world = await TrackerWorld.open()
-    world.tracker.start()
-    const cid = inline('uploaded again')
-    world.want(cid, { name: 'ann/old' })
-    await world.idle()
-    const began = world.clock.wallMs()
-    world.fake.pins.set(cid, { mode: 'recursive', name: 'new' })
-    await happen(world, cid)
-    {
-      using _retained = world.tracker.retain(cid)
-      await world.tracker.adopt(cid, 'bob/new', began)
-      await world.idle()
-      assert.ok(world.fake.pins.has(cid))
-      world.want(cid, { name: 'bob/new' })
-    }
-    await world.tracker.reconcile(cid)
-    await world.untilStatus(cid, 'pinned')
-    world.release(cid)
-    await world.idle()
-    assert.deepEqual([...world.fake.pins], [])
-  })
-
-test('an upload that renames our pin leaves Kubo also if Kubo is down when the tracker asks for the new name', async () => {
-  await using world = await TrackerWorld.open()
-  world.tracker.start()
-  world.want(cid, { name: 'ann/old' })
-  await world.idle()
-  world.fake.pins.set(cid, { mode: 'recursive', name: 'new' })
-  await world.fake.stop()
-  assert.equal(await world.tracker.adopt(cid, 'bob/new', world.clock.wallMs()), true)
-  world.want(cid, { name: 'bob/new' })
-  await world.fake.start()
-  await world.idle()
-  world.release(cid)
-  await world.idle()
-  assert.deepEqual([...world.fake.pins], [])
-})
-
-test('a pin that a sweep first sees during its upload is ours, one that was manual before stays so, and a lost one is reported', async () => {
-  await using world = await TrackerWorld.open()
-  world.tracker.start()
-  const [manual, replaced, uploaded, lost] = ['manual', 'replaced', 'uploaded', 'lost'].map(inline) as [Cid, Cid, Cid, Cid]
-  const sweep = async (cid: Cid) => {
-    world.fake.pins.set(cid, { mode: 'recursive', name: 'site' })
-    await world.tracker.recover()
-    await until('a sweep', () => world.records().get(cid))
-    await world.idle()
-  }
-  world.want(replaced, { name: 'ours' })
-  await world.idle()
-  world.fake.pins.set(replaced, { mode: 'recursive', name: 'site' })
-  world.release(replaced)
-  await sweep(manual)
-  await world.clock.sleep(1_000)
-  const began = world.clock.wallMs()
-  await sweep(uploaded)
-  for (const cid of [manual, replaced, uploaded, lost]) {
-    assert.equal(await world.tracker.adopt(cid, 'site', began), cid !== lost)
-    await world.tracker.reconcile(cid)
-  }
-  await world.idle()
-  assert.deepEqual([...world.fake.pins.keys()], [replaced, manual])
 })
 
 test('recover finds a lost block also while the pin is being renewed', async () => {
@@ -475,9 +374,7 @@ const pasts: Record<string, (world: TrackerWorld) => Promise<unknown>> = {
     for (const one of [remade, untouched]) await world.untilStatus(one, 'unpinned')
     for (const one of [remade, untouched]) {
       world.missingElsewhere.add(one)
-      world.fake.pins.set(one, { mode: 'recursive', name: 'ours' })
-      await world.tracker.adopt(one, 'ours')
-      await world.tracker.reconcile(one)
+      await world.tracker.keep({ cid: one, mode: 'recursive', name: 'ours' }, { upload: { isSmall: true } })
     }
     await world.idle()
   }
@@ -556,13 +453,13 @@ test('the pin of an upload is ours: it is removed on release, or at once if it i
   await world.idle()
   const [held, elsewhere, byHand] = ['held', 'elsewhere', 'by hand before'].map(inline) as [Cid, Cid, Cid]
   world.fake.pins.set(byHand, { mode: 'recursive', name: 'hand' })
-  const lists = world.fake.lists
-  await world.tracker.recover()
-  await until('a sweep', () => world.fake.lists >= lists + 2)
-  await world.idle()
-  for (const one of [held, elsewhere]) world.fake.pins.set(one, { mode: 'recursive', name: '' })
-  for (const one of [held, elsewhere, byHand]) await world.tracker.adopt(one)
-  for (const one of [held, byHand]) world.want(one)
+  {
+    using retained = new DisposableStack()
+    for (const one of [held, elsewhere, byHand]) retained.use(world.tracker.retain(one))
+    for (const one of [held, elsewhere, byHand])
+      await world.tracker.keep({ cid: one, mode: 'recursive', name: '' }, { upload: { isSmall: true } })
+    for (const one of [held, byHand]) world.want(one)
+  }
   for (const one of [held, elsewhere, byHand]) await world.tracker.reconcile(one)
   await until('the one that others hold to go', () => !world.fake.pins.has(elsewhere))
   for (const one of [held, byHand]) await world.untilStatus(one, 'pinned')

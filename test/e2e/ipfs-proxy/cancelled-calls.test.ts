@@ -5,9 +5,7 @@ import { after, before, describe, test } from 'node:test'
 import { testCid } from '../../support/cids.ts'
 import { type Daemon, Daemons } from '../../support/daemons.ts'
 import { chunked, multipart, multipartType, request } from '../../support/http-bytes.ts'
-import { call, openTestIpfsProxy } from '../../support/ipfs-proxy.ts'
 import { TestKubo } from '../../support/kubo.ts'
-import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
 // Covers: proxy/kubo, cluster/kubo
@@ -62,12 +60,17 @@ describe('a call that waits for a block', { timeout: 200_000 }, () => {
   }
 
   test('dag/import is refused after the pin timeout, and names the block', async () => {
-    await using proxy = await openTestIpfsProxy(await testCluster(), { api: kubo.address }, { pinTimeoutMs: 200 })
+    await using daemons = await Daemons.open({ peers: 1 })
+    const impatient = await daemons.start(0, { CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.address, CLUSTER_IPFSHTTP_PINTIMEOUT: '1s' })
+    await impatient.process.logs('ready')
     const body = new FormData()
     body.append('file', new Blob([Buffer.from(await archiveOf({ next: { '/': absent } }))]))
-    const { status, text } = await call(proxy, 'dag/import', { body })
-    assert.equal(status, 500)
-    assert.match(text, new RegExp(`lacks block ${absent}`))
+    const answer = await fetch(`http://127.0.0.1:${Number(impatient.rest.split('/').at(-1)) + 1}/api/v0/dag/import`, {
+      method: 'POST',
+      body
+    })
+    assert.equal(answer.status, 500)
+    assert.match(await answer.text(), new RegExp(`lacks block ${absent}`))
     await untilEnded()
   })
 

@@ -30,11 +30,6 @@ export const allowed: readonly Allowed[] = [
     reason: 'a pinned upload that fails after its first line breaks its connection, because many clients read no trailers'
   },
   {
-    cases: /^block\/put\?pin=true of 1 +\(2\)/,
-    field: /^header X-Chunked-Output$/,
-    reason: 'the proxy refuses a block that is too large itself, after Kubo has begun its answer, because Kubo would keep a pin of it'
-  },
-  {
     cases: /^option progress=T? of pin\/add$/,
     field: /^body$/,
     reason: 'to pin again what is pinned, Kubo takes the pin away and walks all blocks, which it counts; the cluster leaves the pin alone'

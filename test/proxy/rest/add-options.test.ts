@@ -17,7 +17,7 @@ test('what is left out has the defaults of ipfs-cluster, whatever the configurat
     progress: 'false',
     nocopy: 'false',
     'wrap-with-directory': 'false',
-    pin: 'true'
+    pin: 'false'
   })
   const { isStream, isWrapped, pin } = readAddOptions({})
   assert.deepEqual({ isStream, isWrapped, pin }, { isStream: true, isWrapped: false, pin: {} })
@@ -36,15 +36,12 @@ test('version 1 and another hash bring raw leaves, unless they are refused', () 
 test('options of the pin come along; those that make no sense for new content do not', () => {
   const query = { name: 'n', 'replication-min': '1', 'replication-max': '2', 'meta-k': 'v', mode: 'direct', 'shard-size': '104857600' }
   assert.deepEqual(readAddOptions(query).pin, { name: 'n', replicationMin: 1, replicationMax: 2, metadata: { k: 'v' } })
-  assert.equal(kuboOptions(query)['pin-name'], 'n')
-  assert.equal(kuboOptions({ name: 'n'.repeat(256) })['pin-name'], undefined, 'Kubo takes no name of this length')
-  const { pin, kubo } = readAddOptions({ name: 'n', 'no-pin': '1' })
-  assert.deepEqual([pin, kubo.get('pin'), kubo.get('pin-name')], [null, 'false', null])
+  assert.equal(readAddOptions({ name: 'n', 'no-pin': '1' }).pin, null)
 })
 
 test('an archive is imported', () => {
   const { command, kubo } = readAddOptions({ format: 'car' })
-  assert.deepEqual([command, String(kubo)], ['dag/import', 'pin-roots=true&stats=true'])
+  assert.deepEqual([command, String(kubo)], ['dag/import', 'pin-roots=false&stats=true'])
 })
 
 test('a wrong option is refused by name', () => {

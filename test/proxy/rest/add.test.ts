@@ -1,14 +1,11 @@
 /** `POST /add` in front of a Kubo that says what a test wants: what becomes a pin, what the client hears, and what is left of a failure. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
+import { connect } from 'node:net'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { encode } from 'cborg'
-import { brokenChunk } from '../../../proxy/kubo/http/body.ts'
 import { ClusterError } from '../../../src/errors.ts'
-import { cidBytes } from '../../../src/text/codec.ts'
-import type { Cid } from '../../../src/types.ts'
+import { archiveOf } from '../../support/archives.ts'
 import { testCid } from '../../support/cids.ts'
 import { type Scripted, ScriptedKubo, says } from '../../support/ipfs-proxy.ts'
 import { openTestServer } from '../../support/rest.ts'
@@ -102,35 +99,30 @@ test('without stream-channels the answer is one array', async () => {
   assert.deepEqual([...(await world.cluster.pinset()).keys()], [b])
 })
 
-test('an archive has one line for its root; not pinned, the root is read from its header', async () => {
+test('an archive has one line for the root in its header, pinned or not', async () => {
   const stats = { Stats: { BlockCount: 2, BlockBytesCount: 70 } }
   await using world = await open({
-    'dag/import': (request, response, query) =>
-      reads(...(query.get('pin-roots') === 'true' ? [{ Root: { Cid: { '/': a }, PinErrorMsg: '' } }] : []), stats)(
-        request,
-        response,
-        query
-      ),
+    'dag/import': reads(stats),
     'files/stat': says({ Size: 50 })
   })
   const line = { name: 'x.car', cid: a, bytes: 70, size: 50 }
-  const pinned = await world.add('format=car', form(archive(a), 'x.car'))
+  const pinned = await world.add('format=car', form(archiveOf(a), 'x.car'))
   assert.deepEqual(lines(await pinned.text()), [line])
   assert.deepEqual([...(await world.cluster.pinset()).keys()], [a])
   await world.cluster.unpin(a)
-  for (const content of [archive(a), secondVersion(archive(a))]) {
+  for (const content of [archiveOf(a), secondVersion(archiveOf(a))]) {
     assert.deepEqual(lines(await (await world.add('format=car&no-pin=true', form(content, 'x.car'))).text()), [line])
   }
   assert.equal((await world.cluster.pinset()).size, 0)
 })
 
-test('an archive whose root Kubo cannot pin, and a file that is none, are reported and leave nothing', async () => {
-  const root = (cid: Cid, PinErrorMsg: string) => ({ Root: { Cid: { '/': cid }, PinErrorMsg } })
-  await using world = await open({ 'dag/import': reads(root(a, ''), root(b, 'block was not found locally')) })
-  const partial = await world.add('format=car', form(archive(a, b)))
+test('an archive whose root is not stored, and a file that is none, are reported and leave nothing', async () => {
+  const stat: Scripted = (request, response, query) => (query.get('arg') === b ? lacks(b) : says({}))(request, response, query)
+  await using world = await open({ 'dag/import': reads(), 'block/stat': stat })
+  const partial = await world.add('format=car', form(archiveOf(a, b)))
   assert.deepEqual(
     [partial.status, await messageOf(partial)],
-    [502, `the root ${b} of the archive cannot be pinned: block was not found locally`]
+    [502, `the root ${b} of the archive cannot be pinned: ipld: could not find ${b}`]
   )
   assert.equal((await world.cluster.pinset()).size, 0)
   await using other = await open({ 'dag/import': fails('unexpected EOF') })
@@ -169,51 +161,46 @@ test('two files of one name in one folder get an error that says so', async () =
 
 // Evidence for: Upload
 test('an archive that lacks a block is answered with the block, once nobody has had it for the time of a pin', async () => {
-  let answers = [a, b, b]
-  const cutOff = Promise.withResolvers<void>()
-  await using world = await open(
-    {
-      'dag/import': async (request, response) => {
-        for await (const _ of request);
-        response.on('close', cutOff.resolve)
-      },
-      // First the root is not stored yet, then a block is missing until it comes.
-      'dag/stat': (_request, response) => {
-        const missing = answers.shift() ?? assert.fail('asked too often')
-        response
-          .writeHead(500)
-          .end(`{"Message":"block was not found locally (offline): ipld: could not find ${missing}","Code":0,"Type":"error"}`)
-      }
-    },
-    { pinTimeoutMs: 1_000 }
-  )
-  const answer = await world.add('format=car', form(archive(a), 'x.car'))
+  await using world = await open({ 'dag/import': reads(), 'dag/stat': lacks(b) })
+  world.cluster.pin = () => Promise.reject(new ClusterError({ code: 'timeout' }, 'no block arrived for 120 s'))
+  const answer = await world.add('format=car', form(archiveOf(a), 'x.car'))
   assert.equal(answer.status, 502)
   assert.match(await messageOf(answer), new RegExp(`lacks block ${b}.*no-pin=true`))
-  await cutOff.promise
-  assert.deepEqual([(await world.cluster.pinset()).size, answers], [0, []])
-  answers = [b, c, c]
-  assert.match(await messageOf(await world.add('format=car', form(archive(a), 'x.car'))), new RegExp(`lacks block ${c}`))
 })
 
-test('an archive whose missing block comes by another upload is pinned, although its import does not notice', async () => {
-  const cutOff = Promise.withResolvers<void>()
-  await using world = await open(
-    {
-      'dag/import': async (request, response) => {
-        for await (const _ of request);
-        response.on('close', cutOff.resolve)
-      },
-      'dag/stat': says({ UniqueBlocks: 2 }),
-      'pin/add': says({ Pins: [a] }),
-      'files/stat': says({ Size: 50 })
-    },
-    { pinTimeoutMs: 1_000 }
-  )
-  const answer = await world.add('format=car', form(archive(a), 'x.car'))
-  assert.deepEqual([answer.status, lines(await answer.text())], [200, [{ name: 'x.car', cid: a, size: 50 }]])
-  assert.deepEqual([...(await world.cluster.pinset()).keys()], [a])
-  await cutOff.promise
+// Evidence for: Upload
+test('Kubo is not asked to pin an upload, so a manual pin outlasts a refusal, and an unpin', async () => {
+  const asked: unknown[] = []
+  const stores: Scripted = (request, response, query) => {
+    asked.push(query.get('pin') ?? query.get('pin-roots'))
+    return reads({ Name: 'x', Hash: a })(request, response, query)
+  }
+  await using world = await open({ add: stores, 'dag/import': stores })
+  const { pins } = world.cluster.member(0).kubo
+  pins.set(a, { mode: 'recursive', name: 'mine' })
+  assert.equal((await world.add('replication-min=2&replication-max=2')).status, 409)
+  assert.equal((await world.add('format=car&name=theirs', form(archiveOf(a)))).status, 200)
+  await world.cluster.unpin(a)
+  await world.cluster.status(a, { local: true, unpinWaitMs: 60_000 })
+  assert.deepEqual([asked, [...pins]], [['false', 'false'], [[a, { mode: 'recursive', name: 'mine' }]]])
+})
+
+test('an upload whose block a collection of Kubo has taken fails without waiting for the block, and leaves no pin', async () => {
+  await using world = await open({ add: reads({ Name: 'x', Hash: a }), 'dag/stat': lacks(b) })
+  const { kubo } = world.cluster.member(0)
+  kubo.lost.set(a, b)
+  kubo.faults.set('pin/add', { type: 'stuck', nodes: 1 })
+  assert.match(await messageOf(await world.add()), new RegExp(`^Kubo has lost block ${b} .*: send it again$`))
+  assert.deepEqual([kubo.count('pin/add'), kubo.pins.size, (await world.cluster.pinset()).size], [1, 0, 0])
+})
+
+test('an upload succeeds if its pin is removed while it waits for the copies', async () => {
+  await using world = await open({ add: reads({ Name: 'x', Hash: a }) }, { peers: 2 })
+  world.cluster.kubos[1]?.faults.set(`pin/add ${a}`, { type: 'stuck' })
+  const answer = world.add()
+  await until('the pin is agreed', async () => (await world.cluster.pinset()).has(a))
+  await world.cluster.unpin(a)
+  assert.deepEqual(lines(await (await answer).text()), [{ name: 'x', cid: a }])
 })
 
 // Evidence for: Upload
@@ -222,7 +209,7 @@ test('when the cluster refuses one of several roots, the others are taken back, 
   await world.cluster.pin(a, { name: 'before' })
   const pin = world.cluster.pin.bind(world.cluster)
   world.cluster.pin = async (target, options) => {
-    if (target === c && options?.version === undefined) throw new ClusterError({ code: 'refused' }, 'not this one')
+    if (target === c) throw new ClusterError({ code: 'refused' }, 'not this one')
     return pin(target, options)
   }
   const answer = await world.add()
@@ -323,55 +310,22 @@ test('a client that leaves half-way ends the call to Kubo, and nothing is pinned
 })
 
 // Evidence for: Upload
-test('Kubo keeps no pin of the roots that it names after their client has left half-way', async () => {
-  const cluster = await testCluster()
-  const model = cluster.member(0).kubo
-  await model.client().pin({ cid: a, mode: 'recursive', name: '' })
-  let received = ''
-  // Unlike Kubo, the HTTP server of Node.js answers nothing after a broken chunk.
-  await using kubo = createServer(socket => {
-    socket.on('data', bytes => {
-      received += bytes
-      if (received.endsWith(`\r\n${brokenChunk}`)) socket.end(`HTTP/1.1 200 OK\r\n\r\n${JSON.stringify({ Name: 'x', Hash: a })}\n`)
-    })
+test('a client that leaves when all is sent ends the call to Kubo, and nothing is pinned', async () => {
+  const state = { isRead: false, hasEnded: false }
+  await using world = await open({
+    async add(request, response) {
+      for await (const _ of request);
+      response.on('close', () => (state.hasEnded = true))
+      state.isRead = true
+    }
   })
-  await once(kubo.listen(0, '127.0.0.1'), 'listening')
-  const node = `/ip4/127.0.0.1/tcp/${(kubo.address() as AddressInfo).port}`
-  await using server = await openTestServer(cluster, { kubo: { node, authorization: null, pinTimeoutMs: 120_000 } })
-  const client = connect(Number(new URL(server.url).port), '127.0.0.1')
-  client.write(`${head}Content-Length: 1000000\r\n\r\n${part}half`)
-  await until('Kubo to read', () => received.includes('half'))
-  client.destroy()
-  await until("Kubo's pin is removed", () => !model.pins.has(a))
-  assert.equal((await cluster.pinset()).size, 0)
-})
-
-// Evidence for: Upload
-test('a client that leaves when all is sent lets Kubo finish, and nothing stays pinned', async () => {
-  const { promise: isOver, resolve: finish } = Promise.withResolvers<void>()
-  let isRead = false
-  const add: Scripted = async (request, response, query) => {
-    for await (const _ of request);
-    isRead = true
-    await isOver
-    await says({ Name: 'x', Hash: a, Size: '1' })(request, response, query)
-  }
-  await using world = await open({ add }, { level: 'debug' })
-  const asked: (readonly [unknown, number | undefined])[] = []
-  const pin = world.cluster.pin.bind(world.cluster)
-  world.cluster.pin = async (target, options) => {
-    asked.push([target, options?.version])
-    return pin(target, options)
-  }
   const client = new AbortController()
   const left = fetch(`${world.server.url}/add`, { method: 'POST', body: form(), signal: client.signal })
-  await until('Kubo to have everything', async () => isRead)
+  await until('Kubo to have everything', () => state.isRead)
   client.abort()
   await assert.rejects(left)
-  await until('the server to notice', async () => world.server.logged.some(line => line.includes('aborted')))
-  finish()
-  await until('the pin of Kubo to be given back', async () => asked.length > 0)
-  assert.deepEqual([asked, (await world.cluster.pinset()).size], [[[a, -1]], 0])
+  await until('the end of the call', () => state.hasEnded)
+  assert.equal((await world.cluster.pinset()).size, 0)
 })
 
 test('an unreachable Kubo, a body that is no form, and a form without a file are one sentence each', async () => {
@@ -444,6 +398,8 @@ const fails =
     response.writeHead(500, { 'content-type': 'application/json' }).end(JSON.stringify({ Message, Code: 0, Type: 'error' }))
   }
 
+const lacks = (block: string): Scripted => fails(`block was not found locally (offline): ipld: could not find ${block}`)
+
 const head = 'POST /add HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: multipart/form-data; boundary=b\r\n'
 const part = '--b\r\nContent-Disposition: form-data; name="file"; filename="x"\r\n\r\n'
 
@@ -455,15 +411,6 @@ async function rawAdd(url: string, content: string, headers = ''): Promise<{ rea
   socket.write(`${head}${headers}Content-Length: ${body.length}\r\n\r\n${body}`)
   const text = Buffer.concat(await socket.toArray()).toString()
   return { text, trailer: text.slice(text.lastIndexOf('\r\n0\r\n')) }
-}
-
-/** The header of an archive, without blocks. */
-function archive(...roots: readonly Cid[]): Buffer<ArrayBuffer> {
-  // In CBOR: a map of two entries; a CID is tag 42 with a zero byte in front.
-  const cids = roots.map(cid => Buffer.concat([Buffer.from([0xd8, 42]), encode(Buffer.concat([Buffer.from([0]), cidBytes(cid)]))]))
-  const map = [Buffer.from([0xa2]), encode('roots'), Buffer.from([0x80 + roots.length]), ...cids, encode('version'), encode(1)]
-  const header = Buffer.concat(map)
-  return Buffer.concat([Buffer.from([header.length]), header])
 }
 
 function secondVersion(first: Buffer): Buffer<ArrayBuffer> {

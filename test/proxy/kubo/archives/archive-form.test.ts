@@ -1,32 +1,28 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ArchiveForm } from '../../../../proxy/kubo/archives/archive-form.ts'
-import { cidBytes } from '../../../../src/text/codec.ts'
-import type { Cid } from '../../../../src/types.ts'
+import { archiveOf } from '../../../support/archives.ts'
 import { testCid } from '../../../support/cids.ts'
 import { boundary, multipart } from '../../../support/http-bytes.ts'
 
-/** The header of a CAR file: its length, and `{ roots: [root] }` in CBOR. */
-function archive(root: Cid): Buffer {
-  const cid = cidBytes(root)
-  const header = Buffer.from([0xa1, 0x65, ...Buffer.from('roots'), 0x81, 0xd8, 42, 0x58, cid.length + 1, 0, ...cid])
-  return Buffer.from([header.length, ...header])
+function rootsOf(body: Buffer, pieceBytes = body.length): ArchiveForm['roots'] {
+  const form = new ArchiveForm(boundary)
+  for (let at = 0; at < body.length; at += pieceBytes) form.read(body.subarray(at, at + pieceBytes))
+  return form.roots
 }
 
-test('in pieces of any size, the form ends with its closing delimiter, and the roots of all archives are found', () => {
+test('in pieces of any size, and with either line end, the roots of all archives are found', () => {
   const roots = [testCid(1), testCid(2)]
-  const whole = multipart(...roots.map(root => ({ content: archive(root) })))
-  const body = Buffer.concat([whole, Buffer.from('epilogue')])
-  for (let size = 1; size <= body.length; size++) {
-    const form = new ArchiveForm(boundary)
-    const sent: Buffer[] = []
-    for (let at = 0; at < body.length; at += size) sent.push(form.read(body.subarray(at, at + size)))
-    assert.deepEqual([Buffer.concat(sent), form.roots, form.hasUnknownRoots], [whole.subarray(0, -2), roots, false], `size ${size}`)
-  }
+  const whole = Buffer.concat([multipart(...roots.map(root => ({ content: archiveOf(root) }))), Buffer.from('epilogue')])
+  for (const body of [whole, Buffer.from(whole.toString('latin1').replaceAll('\r\n', '\n'), 'latin1')])
+    for (let size = 1; size <= body.length; size++) assert.deepEqual(rootsOf(body, size), roots, `size ${size}`)
+})
+
+test('an archive may have thousands of roots', () => {
+  const roots = Array.from({ length: 5_000 }, (_, number) => testCid(number))
+  assert.deepEqual(rootsOf(multipart({ content: archiveOf(...roots) }), 1 << 16), roots)
 })
 
 test('a file whose header cannot be read may have any roots', () => {
-  const form = new ArchiveForm(boundary)
-  form.read(multipart({ content: 'no archive' }))
-  assert.ok(form.hasUnknownRoots)
+  assert.equal(rootsOf(multipart({ content: 'no archive' })), undefined)
 })

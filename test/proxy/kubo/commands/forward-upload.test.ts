@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { create } from 'kubo-rpc-client'
 import { ClusterError } from '../../../../src/errors.ts'
+import type { Cid } from '../../../../src/types.ts'
+import { archiveOf } from '../../../support/archives.ts'
 import { testCid } from '../../../support/cids.ts'
 import { exchange } from '../../../support/http-bytes.ts'
 import { call, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
@@ -17,11 +19,17 @@ function form(...names: readonly string[]): FormData {
   return data
 }
 
+function archiveForm(...roots: readonly Cid[]): FormData {
+  const data = new FormData()
+  data.append('file', new Blob([archiveOf(...roots)]))
+  return data
+}
+
 async function rootsOf(query: string, command: string, ...lines: readonly unknown[]) {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ [command]: says(...lines) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  const { text } = await call(proxy, `${command}?${query}`, { body: form('x') })
+  const { text } = await call(proxy, `${command}?${query}`, { body: command === 'dag/import' ? archiveForm(a) : form('x') })
   return { pinned: [...(await cluster.pinset()).values()].map(({ cid, name }) => (name === '' ? cid : `${cid} ${name}`)), text }
 }
 
@@ -67,14 +75,14 @@ test('an upload takes the connection of the last one, unless that has failed or 
   await using kubo = await ScriptedKubo.start({
     add(request, response, query) {
       ports.push(request.socket.remotePort)
-      return scripts[query.get('pin-name') ?? '']?.(request, response, query)
+      return scripts[query.get('stdin-name') ?? '']?.(request, response, query)
     }
   })
   await using proxy = await openTestIpfsProxy(await testCluster(), kubo)
   const statuses = []
 
   for (const name of ['added', 'added', 'refused', 'added', 'closing', 'dropped', 'added'])
-    statuses.push((await call(proxy, `add?pin-name=${name}`, { body: form('x') })).status)
+    statuses.push((await call(proxy, `add?stdin-name=${name}`, { body: form('x') })).status)
 
   assert.deepEqual(statuses, [200, 200, 500, 200, 200, 200, 200])
   assert.deepEqual(
@@ -86,9 +94,41 @@ test('an upload takes the connection of the last one, unless that has failed or 
 test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual((await rootsOf('pin=1', 'block/put', { Key: a, Size: 1 }, { Key: b, Size: 1 })).pinned, [a, b])
   assert.deepEqual((await rootsOf('pin=', 'dag/put', { Cid: { '/': a } })).pinned, [a])
-  const root = (cid: string, PinErrorMsg = '') => ({ Root: { Cid: { '/': cid }, PinErrorMsg } })
-  const imported = await rootsOf('', 'dag/import', root(a), root(b, 'not here'), { Stats: { BlockCount: 1, BlockBytesCount: 1 } })
-  assert.deepEqual(imported.pinned, [a], 'what Kubo could not pin is not pinned by the cluster')
+  const statistics = { Stats: { BlockCount: 1, BlockBytesCount: 1 } }
+  const lines = [{ Root: { Cid: { '/': a }, PinErrorMsg: '' } }, statistics].map(line => `${JSON.stringify(line)}\n`)
+  assert.deepEqual(await rootsOf('stats=true', 'dag/import', statistics), { pinned: [a], text: lines.join('') })
+  assert.deepEqual((await rootsOf('local-only=true', 'dag/import')).pinned, [])
+})
+
+// Evidence for: IPFS proxy, `add`
+test('Kubo is not asked to pin an upload, and the lease lasts until the peer has pinned the root', async () => {
+  const cluster = await testCluster()
+  const model = cluster.member(0).kubo
+  const asked: string[] = []
+  const stores =
+    (...lines: readonly unknown[]): Scripted =>
+    (request, response, query) => {
+      asked.push(String(query))
+      return says(...lines)(request, response, query)
+    }
+  const scripts = { add: stores({ Name: 'x', Hash: a }), 'block/put': stores({ Key: a }), 'dag/put': stores({ Cid: { '/': a } }) }
+  await using kubo = await ScriptedKubo.start({ ...scripts, 'dag/import': stores() })
+  await using proxy = await openTestIpfsProxy(cluster, kubo)
+  const { lease } = cluster.uploads
+  const wasPinned: boolean[] = []
+  cluster.uploads.lease = async (...args) => {
+    const begun = await lease(...args)
+    return { ...begun, [Symbol.dispose]: () => void [wasPinned.push(model.pins.has(a)), begun[Symbol.dispose]()] }
+  }
+
+  for (const path of ['add?pin=true&pin-name=n', 'block/put?pin=1', 'dag/put?pin=', 'dag/import']) {
+    assert.equal((await call(proxy, path, { body: archiveForm(a) })).status, 200)
+    await call(proxy, `pin/rm?arg=${a}`)
+    await until('Kubo has no pin', () => !model.pins.has(a))
+  }
+
+  const flags = ['pin', 'pin', 'pin', 'pin-roots'].map(flag => `encoding=json&${flag}=false`)
+  assert.deepEqual([asked, wasPinned], [flags, [true, true, true, true]])
 })
 
 test('the cluster pins a root in the version that Kubo pins, and prints it in the base that the client asks for', async () => {
@@ -113,9 +153,8 @@ test('the cluster pins a root in the version that Kubo pins, and prints it in th
 test('the proxy applies the option silent itself, so that it sees the roots', async () => {
   const { pinned, text } = await rootsOf('silent=true', 'add', { Name: 'x', Hash: a, Size: '1' })
   assert.deepEqual([pinned, text], [[a], ''])
-  const root = { Root: { Cid: { '/': a }, PinErrorMsg: '' } }
-  assert.deepEqual(await rootsOf('silent=true&enc=text', 'dag/import', root), { pinned: [a], text: '' })
-  assert.notEqual((await rootsOf('silent=true', 'dag/import', root)).text, '')
+  assert.deepEqual(await rootsOf('silent=true&enc=text', 'dag/import'), { pinned: [a], text: '' })
+  assert.notEqual((await rootsOf('silent=true', 'dag/import')).text, '')
 })
 
 // Evidence for: IPFS proxy, `add`
@@ -172,15 +211,14 @@ test('a folder that is refused after the lines of its files fails in a client th
 
 test('an import reports a root that the cluster refuses in its line, and goes on', async () => {
   const cluster = await testCluster()
-  const root = (cid: string) => ({ Root: { Cid: { '/': cid }, PinErrorMsg: '' } })
-  await using kubo = await ScriptedKubo.start({ 'dag/import': says(root(a), root(b)) })
+  await using kubo = await ScriptedKubo.start({ 'dag/import': says() })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const pin = cluster.pin.bind(cluster)
   cluster.pin = async (cid, options) => {
     if (cid === a) throw new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'nobody leads')
     return pin(cid, options)
   }
-  const { text } = await call(proxy, 'dag/import', { body: form('x') })
+  const { text } = await call(proxy, 'dag/import', { body: archiveForm(a, b) })
   assert.match(
     text,
     new RegExp(`^\\{"Root":\\{"Cid":\\{"/":"${a}"\\},"PinErrorMsg":"nobody leads. [^"]+"\\}\\}\\n.*"${b}"\\},"PinErrorMsg":""`)
@@ -201,7 +239,7 @@ test('if Kubo aborts, the upload fails and its root is not pinned', async () => 
   assert.equal((await cluster.pinset()).size, 0)
 })
 
-test("an upload renews the pin that is there, hands Kubo's own pin to the cluster, and removes nothing itself", async () => {
+test('an upload renews the pin that is there, and the proxy changes no pin of Kubo itself', async () => {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
@@ -238,15 +276,15 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
       state.isWorking = true
       await gate.promise
       if (state.isCutOff) return
-      response.end(`${JSON.stringify({ Root: { Cid: { '/': a }, PinErrorMsg: '' } })}\n`)
+      response.end(`${JSON.stringify({ Name: 'x', Hash: a })}\n`)
       state.isDone = true
     }
     const cluster = await testCluster()
-    await using kubo = await ScriptedKubo.start({ 'dag/import': works })
+    await using kubo = await ScriptedKubo.start({ add: works })
     await using proxy = await openTestIpfsProxy(cluster, kubo)
     const client = new AbortController()
     const query = ending === 'timeout' ? '?timeout=100ms' : ''
-    const answer = call(proxy, `dag/import${query}`, { body: form('x'), signal: client.signal }).catch(error => error)
+    const answer = call(proxy, `add${query}`, { body: form('x'), signal: client.signal }).catch(error => error)
     await until('Kubo has the upload', () => state.isWorking)
     if (ending === 'leaves') client.abort()
     await answer
@@ -254,11 +292,11 @@ test('an upload that Kubo has whole is brought to its end there, also when its c
     assert.equal(state.isCutOff, false, ending)
     gate.resolve()
     await until('Kubo is done', () => state.isDone)
-    await until('the cluster has the pin that Kubo has made', async () => (await cluster.pinset()).has(a))
+    await until('the cluster has the pin', async () => (await cluster.pinset()).has(a))
   }
 })
 
-test('the last root before an error of Kubo is named and pinned, if Kubo has pinned it', async () => {
+test('the last root before an error of Kubo is named and pinned', async () => {
   const fails: Scripted = async (request, response) => {
     for await (const _ of request);
     response.writeHead(200, { 'content-type': 'application/json', trailer: 'X-Stream-Error' })
@@ -266,29 +304,12 @@ test('the last root before an error of Kubo is named and pinned, if Kubo has pin
     response.addTrailers({ 'X-Stream-Error': 'a bad part' })
     response.end()
   }
-  for (const isPinned of [true, false]) {
-    const cluster = await testCluster()
-    await using kubo = await ScriptedKubo.start({ add: fails, ...(isPinned && { 'pin/ls': says({ Keys: { [a]: {} } }) }) })
-    await using proxy = await openTestIpfsProxy(cluster, kubo)
-    const { answers } = await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })
-    assert.match(String(answers[0]?.body), isPinned ? /^\{"Name":"x".*\n\{"Message":"a bad part"/ : /^\{"Message":"a bad part"/)
-    assert.equal((await cluster.pinset()).has(a), isPinned)
-  }
-})
-
-test('Kubo keeps no pin of a block that is too large', async () => {
   const cluster = await testCluster()
-  const model = cluster.member(0).kubo
-  const puts: Scripted = async (request, response, query) => {
-    await model.client().pin({ cid: a, mode: 'recursive', name: '' })
-    if (query.get('allow-big-block') === 'true') return says({ Key: a, Size: 3 << 20 })(request, response, query)
-    response.writeHead(500, { 'content-type': 'application/json' }).end('{"Message":"produced block is over 2MiB","Code":0,"Type":"error"}')
-  }
-  await using kubo = await ScriptedKubo.start({ 'block/put': puts })
+  await using kubo = await ScriptedKubo.start({ add: fails })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  assert.match((await call(proxy, 'block/put?pin=true', { body: form('x') })).text, /produced block is over 2MiB/)
-  await until("Kubo's pin is removed", () => !model.pins.has(a))
-  assert.equal((await call(proxy, 'block/put?pin=true&allow-big-block=true', { body: form('x') })).status, 200)
+  const { answers } = await exchange(proxy.port, { steps: [upload('/api/v0/add')], isLeft: true })
+  assert.match(String(answers[0]?.body), /^\{"Name":"x".*\n\{"Message":"a bad part"/)
+  assert.ok((await cluster.pinset()).has(a))
 })
 
 test('a refusal of Kubo is passed on unchanged', async () => {

@@ -10,6 +10,7 @@ import { test } from 'node:test'
 import { MemberResponse, memberConnection } from '../../../../proxy/kubo/failover/member-response.ts'
 import { relayedHead } from '../../../../proxy/kubo/failover/relayed-request.ts'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
+import { archiveOf } from '../../../support/archives.ts'
 import { call, clusterOf, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
@@ -97,7 +98,7 @@ test('while Kubo collects garbage, it still gets the whole of an upload that a m
   await using proxy = await openTestIpfsProxy(cluster, kubo, { profileFile }, undefined, clusterOf(member))
   await until('the settings are known', () => existsSync(profileFile))
   const body = new FormData()
-  body.append('file', new Blob(['the archive']))
+  body.append('file', new Blob([archiveOf(), 'the archive']))
   assert.equal((await call(proxy, 'dag/import', { body })).status, 200)
   assert.deepEqual(
     bodies.map(text => text.includes('the archive')),
