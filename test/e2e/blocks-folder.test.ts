@@ -58,7 +58,7 @@ for (const [way, point] of Object.entries(ways))
     const { problems } = await until('status shows 80 %', async () => {
       const overview = await client.overview()
       const [{ usedBytes = 0, totalBytes = 1 } = {}] = overview.peers
-      return usedBytes / totalBytes > 0.78 && overview
+      return usedBytes / totalBytes > 0.78 ? overview : undefined
     })
     assert.deepEqual(problems, [])
     while (usedShareOf(disk) < 0.92) await add(kubo.url, 1)
