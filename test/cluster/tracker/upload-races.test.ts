@@ -33,7 +33,7 @@ function slowDown({ store }: TrackerWorld, pause: (msMax: number) => Promise<voi
     // As in the real store, reads see a write before its end only if it can wait, and writes end in their order.
     if (own.isOver) return
     if (!options.canWait) {
-      written = Promise.all([written, pause(10)]).then(() => own.isOver || write(ops, options))
+      written = Promise.all([written, pause(10)]).then(() => (own.isOver ? undefined : write(ops, options)))
       return void (await written)
     }
     const earlier = ops.map(({ key }) => get(key))
