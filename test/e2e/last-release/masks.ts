@@ -24,6 +24,8 @@ const masks: readonly (readonly [RegExp, string | ((...parts: string[]) => strin
   [/(?<="state_hash":"1:|state hash +1:)[0-9a-f]{32}\b/g, '<hash>'],
   [/\b[0-9a-f]{28}(?=-base\b)/g, '<entry>'],
   [/x{1000,}/g, '<filler>'],
+  // A peer remembers the final progress of a fetch only if it has asked Kubo for progress, which depends on timing.
+  [/(?<="status":"pinned",[^{}]*),"progress":\{[^{}]*\}/g, ''],
   // The ids of requests.
   [/\b[0-9a-f]{16}\b/g, '<id>'],
   // Connections are listed in no particular order.
