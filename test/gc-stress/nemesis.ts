@@ -9,6 +9,8 @@ import { speeds } from './product.ts'
 /** A stopped member has no Kubo either. */
 const faults = ['restarted', 'killed', 'stopped'] as const
 type Fault = (typeof faults)[number]
+/** A shorter round has time only for a kill. Every run ends with restarts and a stopped member anyway. */
+const allFaultsMsMin = 60_000
 
 export class Nemesis {
   /** How many there were. */
@@ -30,7 +32,7 @@ export class Nemesis {
   async run(lengthMs: number): Promise<void> {
     const random = this.#random
     const victim = random.any(this.#world.cluster.members) as Member // A cluster has members.
-    for (const left = [...faults]; left.length > 0;) {
+    for (const left: Fault[] = lengthMs < allFaultsMsMin ? ['killed'] : [...faults]; left.length > 0;) {
       const [fault] = left.splice(random.below(left.length), 1) as [Fault] // One is left.
       await sleep(random.below(lengthMs / 10))
       await this.#strike(victim, fault, fault === 'stopped' ? random.between(lengthMs / 10, lengthMs / 2) : 0)

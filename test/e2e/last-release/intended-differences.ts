@@ -9,7 +9,9 @@ const tooFewPeers =
 const stored =
   'QmXcDN2fVi42eK2Jm6Wiq8LPwFuQ99SeTNqgrrweK9vh7S is stored, and need not be sent again: pin it before the next garbage collection'
 const upload = 'POST /api/v0/add?replication-min=5&replication-max=5 with node.json'
-const errorLine = (Message: string): string => `body ${JSON.stringify({ Message, Code: 0, Type: 'error' })}`
+/** Go escapes angle brackets in JSON. */
+const errorLine = (Message: string): string =>
+  `body ${JSON.stringify({ Message, Code: 0, Type: 'error' }).replaceAll('<', '\\u003c').replaceAll('>', '\\u003e')}`
 
 export const intendedDifferences: readonly IntendedDifference[] = [
   ...[
@@ -30,5 +32,12 @@ export const intendedDifferences: readonly IntendedDifference[] = [
     new: ['out $one  1 request removed, still pinned for 1 other  ann/one'],
     type: 'addition',
     reason: 'The line says that the pin stays.'
+  },
+  {
+    step: 'names: POST /api/v0/name/publish?arg=nonsense&key=books',
+    old: [errorLine('"nonsense" is not a CID: expected text like bafybei… or Qm…')],
+    new: [errorLine('"nonsense" is neither a CID nor a path: expected bafybei…, Qm…, /ipfs/<cid>/… or /ipns/<name>')],
+    type: 'correction',
+    reason: 'The call also takes a path.'
   }
 ]
