@@ -97,8 +97,8 @@ async function pinInKubo(parts: UploadParts, cid: Cid, call: PinCall, { isSmall 
   if (isUnchecked) await uploads.completeUnchecked(cid, { isOfCustomer: scope !== undefined, signal: limit.signal })
   // As with one Kubo, the linked blocks may follow later, and appending to a chain does not read all of it.
   const pinWithoutLinks = isUnchecked && !isRaw(cid) ? (options: Abortable) => uploads.pinWithoutLinks(cid, options) : undefined
-  // Kubo has announced the root when it stored it.
-  const pin = { cid, mode: 'recursive', name: pinWithoutLinks ? '' : name, isQuiet: true } as const
+  // Kubo has announced the root when it stored it. An invalid name is refused with the pin of the cluster.
+  const pin = { cid, mode: 'recursive', name: pinWithoutLinks ? '' : name.toWellFormed(), isQuiet: true } as const
   using watch = isComplete ? watchForLoss(parts, cid, limit) : undefined
   await tracker.keep(pin, { upload: { isSmall, pinWithoutLinks, onProgress: watch?.onProgress }, signal: limit.signal })
 }

@@ -55,7 +55,8 @@ test('an upload is looked up and pinned once in each Kubo', async t => {
     await cluster.pin(cid, { isUploaded: true })
     await Array.fromAsync(cluster.follow(cid, { isBlind: true }))
   })
-  const ofWait = { 'call pins/copies': 2, 'unsynced write': 3, 'row read': 36 }
+  // The record of the pin is written before Kubo is asked to make it.
+  const ofWait = { 'call pins/copies': 2, 'unsynced write': 4, 'row read': 38 }
   assertWithin(costs, { ...bounds, ...ofWait, 'deferred write': 10, 'row written': 46 })
 })
 
@@ -82,7 +83,8 @@ test('32 concurrent uploads share every step but the lookup in each Kubo', async
   const costs = await costsOf(t, upload, { clients: 32, copies: 2 })
   const sumOf = (kind: RegExp) => Object.entries(costs).reduce((sum, [name, cost]) => sum + (kind.test(name) ? cost : 0), 0)
   const steps = JSON.stringify(costs)
-  assert.equal(costs.entry, 1 / 32)
+  // Each batch that Kubo has pinned is agreed while it pins the next.
+  assert.equal(costs.entry, 1 / 16)
   // With the `add` itself, an upload has fewer than four calls to Kubo.
   assert.ok(sumOf(/^Kubo (pin|block|dag)/) >= 2 && sumOf(/^Kubo (pin|block|dag)/) < 3, steps)
   assert.ok(sumOf(/^call pins/) < 0.5, steps)

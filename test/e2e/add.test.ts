@@ -103,7 +103,9 @@ test('an upload that breaks off at a changed file or an empty pipe leaves no pin
     for await (const chunk of form.bytes()) {
       yield chunk
       if (form.sentBytes < 3_000_000) continue
-      await until('Kubo has stored the first path', async () => (await (await kubo(`block/stat?arg=${first}&offline=true`)).text()).includes('"Size"'))
+      await until('Kubo has stored the first path', async () =>
+        (await (await kubo(`block/stat?arg=${first}&offline=true`)).text()).includes('"Size"')
+      )
       await writeFile(changing, 'new')
     }
   }

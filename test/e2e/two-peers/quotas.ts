@@ -162,24 +162,6 @@ describe('quotas of a running cluster', () => {
     }
   })
 
-  test('a pin that an abandoned upload has renamed in Kubo is still removed with its request', async () => {
-    const { token, client } = await customer('renaming')
-    const part = '--edge\r\nContent-Disposition: form-data; name="file"; filename="a"\r\n\r\n'
-    for (const url of [`${proxy()}/api/v0/add?pin-name=second`, `${cluster.peer(0).rest}/add?name=second`]) {
-      const cid = (await client.upload([{ path: 'a', content: new Blob([url]) }], { name: 'first' })).at(-1)?.cid ?? assert.fail()
-      await until('the first pin', async () => (await kuboPins()).includes(cid))
-      const headers = { Authorization: `Bearer ${token}`, 'Content-Type': 'multipart/form-data; boundary=edge' }
-      const upload = request(url, { method: 'POST', headers }).on('error', () => {})
-      upload.write(`${part}${url}\r\n${part.replace('"a"', '"b"')}`)
-      upload.write(randomBytes(100_000))
-      await until('Kubo renames the pin', async () => (await askKubo(`pin/ls?names=true&arg=${cid}`)).includes('"second"'))
-      upload.destroy()
-      await operator(0, 'add', await fileOf(10))
-      await client.unpin(cid)
-      await noStrayPin(url)
-    }
-  })
-
   test('a file that just fits is accepted, and can be uploaded again and again at both ports', async () => {
     const { ipfs, curl, uses } = await customer('exact', 200_000)
     const file = await fileOf(200_000)

@@ -1,4 +1,4 @@
-/** Kubo pins what `block/put` and `dag/put` give it, even if it cannot decode that. */
+/** Kubo stores what `block/put` and `dag/put` give it, even if it cannot decode that. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { until } from '../../support/until.ts'

@@ -18,11 +18,10 @@ const many = (count: number) => Array.from({ length: count }, (_, at) => testCid
 const args = (cids: readonly string[]) => cids.map(cid => `arg=${cid}`).join('&')
 const pinned = async (cluster: TestCluster) => new Set((await cluster.pinset()).keys())
 
-/** The answer to an upload, whose pins the first Kubo gets when `send` is called. */
-function uploadOf(cluster: TestCluster, cids: readonly Cid[]) {
+/** An upload, and Kubo's answer to it. */
+function uploadOf(cids: readonly Cid[]) {
   const lines = cids.map((Hash, at) => ({ Name: `file-${at}`, Hash, Size: '1' }))
   const send = async (port: number, headers: readonly string[] = []) => {
-    for (const cid of cids) await cluster.member(0).kubo.client().pin({ cid, mode: 'recursive', name: '' })
     const bytes = request('POST /api/v0/add', { headers: [multipartType, ...headers], body: multipart({ filename: 'x', content: 'x' }) })
     // `fetch` may drop the lines before a broken connection.
     return String((await exchange(port, { steps: [bytes], isLeft: true }, 120_000)).answers[0]?.body)
@@ -33,7 +32,7 @@ function uploadOf(cluster: TestCluster, cids: readonly Cid[]) {
 test('the roots of an upload share a log entry, wait for their copies within a window, and are named in order', async () => {
   const cluster = await testCluster({ peers: 2 })
   const cids = many(140)
-  const upload = uploadOf(cluster, cids)
+  const upload = uploadOf(cids)
   await using kubo = await ScriptedKubo.start({ add: upload.add })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const { pin, follow } = cluster
@@ -112,7 +111,7 @@ test('the uploaded roots behind one that gets no copy stay pinned, and those of 
   for (const isCustomer of [false, true]) {
     const cluster = await testCluster()
     const { token } = await cluster.addToken('ann', { prefix: 'ann/' })
-    const upload = uploadOf(cluster, [a, b, c])
+    const upload = uploadOf([a, b, c])
     await using kubo = await ScriptedKubo.start({ add: upload.add })
     await using proxy = await openTestIpfsProxy(cluster, kubo)
     const { follow } = cluster
@@ -132,14 +131,13 @@ test('the uploaded roots behind one that gets no copy stay pinned, and those of 
 })
 
 // Evidence for: IPFS proxy, several roots
-test('all roots that Kubo has pinned for an interrupted upload become pins, which pin/rm removes', async () => {
+test('all roots that Kubo has stored for an interrupted upload become pins, which pin/rm removes', async () => {
   const cluster = await testCluster()
   // Some of them never enter the window.
   const cids = many(130)
-  await using kubo = await ScriptedKubo.start({ add: uploadOf(cluster, cids).add })
+  await using kubo = await ScriptedKubo.start({ add: uploadOf(cids).add })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   const model = cluster.member(0).kubo
-  for (const cid of cids) await model.client().pin({ cid, mode: 'recursive', name: '' })
   const client = new AbortController()
   const { follow } = cluster
   cluster.follow = async function* (cid, options) {
@@ -157,7 +155,7 @@ test('all roots that Kubo has pinned for an interrupted upload become pins, whic
 
 test('Kubo keeps no pin of the uploaded roots behind one that is refused', async () => {
   const cluster = await testCluster()
-  const upload = uploadOf(cluster, [a, b, c, d])
+  const upload = uploadOf([a, b, c, d])
   await using kubo = await ScriptedKubo.start({ add: upload.add })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
   await cluster.deny(b, { reason: 'a complaint' })
