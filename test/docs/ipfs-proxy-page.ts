@@ -69,9 +69,9 @@ export function ipfsProxyPage(): string {
       '- `pin add --progress` shows the peer that is furthest, twice a second, in nodes and bytes.',
       '- If the client disconnects or its `timeout` ends, the call ends as in Kubo. A pin that it created is removed, unless another caller has pinned the CID',
       '  meanwhile, and an existing one [stays as it was](pins.md). With `flotilla.keep_trying` a new pin stays.',
-      '- An upload that Kubo has received completely is finished there, even if its client disconnects. An import that lacks a block is aborted',
-      '  a second after its client has left, or after `ipfs_connector.ipfshttp.pin_timeout`.',
-      '- The answer to an upload names a root when it has its copies. If those fail, the pin stays, and gets them later. If a later root fails, the named roots stay pinned.',
+      '- An `add` that Kubo has received completely is finished, even if its client disconnects. An import that lacks a block fails',
+      '  after `ipfs_connector.ipfshttp.pin_timeout`, or when its client leaves.',
+      '- Kubo stores an upload without a pin, and the peer then pins each root. The answer names a root when it has its copies. If those fail, the pin stays, and gets them later. If a later root fails, the named roots stay pinned.',
       '- Without a majority, calls that change pins fail [within seconds](guarantees.md), and all others work. Without a leader or a state, the status is 503.'
     ].join('\n'),
     '## Calls with many roots',
@@ -88,9 +88,8 @@ export function ipfsProxyPage(): string {
       '| the peer stops, or the majority is lost | may stay pinned, up to 123 of them |'
     ].join('\n'),
     [
-      'Kubo pins the roots of an upload before the cluster does, and keeps none of them for itself. Those of `add` and `dag/import` are not rolled back:',
-      'if a root gets no copies or the client leaves, all that Kubo has pinned become pins of the cluster, also those that the answer has not named.',
-      'Kubo’s pins are removed instead behind a refused root, for `block/put` and `dag/put`, for a customer, and if Kubo stops answering.',
+      'The roots of `add` are not rolled back: if one gets no copies or the client leaves, all that Kubo has stored become pins of the cluster, also those that the answer has not named.',
+      'They get no pins behind a refused root, for a customer, and if Kubo or the peer stops. Nor do the later roots of `block/put`, `dag/put` and `dag/import`.',
       'A file that has arrived only in part when its client leaves is never pinned.'
     ].join('\n'),
     [
