@@ -70,6 +70,8 @@ test('a pin that is lost while the peer runs stays in Kubo, the verdict outlasts
   // A restart empties the cache of pins.
   await peers.stop(0)
   await peers.start(0)
+  // The sweep of the start would otherwise meet the damage while the check of the start still counts as recent.
+  await peers.sweep(0)
   const copies = peers.copies()
   const value = (await peers.store(0).get(losePin.key)) ?? assert.fail()
   // A sweep reads the index, so the pin looks removed only if its row there is lost too.
