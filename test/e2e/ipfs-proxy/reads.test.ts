@@ -105,7 +105,10 @@ test('reads at a member with a small disk', { timeout: 300_000 }, async context 
     const cached = await addFolder(kubo, { file: 'cached' })
     const unpinned = await addFolder(world.source, { large: randomBytes(48 * mebibyte) })
     const absent = await addFolder(world.source, { file: 'absent' })
-    await assert.rejects((await post(`cat?arg=${unpinned}/large`)).bytes())
+    // Kubo fetches ahead, so the disk may be full before the first byte of the answer, which then has an error status.
+    const stopped = await post(`cat?arg=${unpinned}/large`)
+    if (stopped.ok) await assert.rejects(stopped.bytes())
+    else assert.match(await stopped.text(), /is full/)
     assert.ok((await freeBytes()) > 0)
     assert.match((await call(proxy, `cat?arg=${absent}/file`)).text, /is full, and would have to fetch this content/)
     assert.equal((await atGateway(0, `${absent}/file`)).status, 507)
