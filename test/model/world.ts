@@ -124,7 +124,7 @@ export class World implements AsyncDisposable {
     ] as const
     const answers = peerNumbers.flatMap(number =>
       calls.map(async ([port, method, path]) => {
-        const answer = await fetch(`${this.cluster.url(number, port)}${path}`, { method, headers: { authorization: `Bearer ${secret}` } })
+        const answer = await fetch(`${this.cluster.url(number, port)}${path}`, { method, headers: headersFor(secret) })
         await answer.bytes()
         return answer.ok ? 200 : answer.status
       })
@@ -227,7 +227,7 @@ export class World implements AsyncDisposable {
   }
 
   async #fetch<Answer>(who: Party, url: string, init: RequestInit): Promise<Answer> {
-    const answer = await fetch(url, { ...init, headers: { authorization: `Bearer ${this.secrets.get(who)}` } })
+    const answer = await fetch(url, { ...init, headers: headersFor(this.secrets.get(who)) })
     const text = await answer.text()
     this.answers.get(who)?.push(text)
     if (!answer.ok) throw new PortError(`${answer.status} ${text}`)
@@ -255,4 +255,9 @@ export function metaText(meta: Options['meta'] = {}): string {
   return `{${Object.entries(meta)
     .map(entry => entry.join('='))
     .sort()}}`
+}
+
+/** A server ends idle connections in real time and `fetch` in virtual time, so `fetch` could reuse one that is being closed. */
+function headersFor(secret: string | undefined): Record<string, string> {
+  return { authorization: `Bearer ${secret}`, connection: 'close' }
 }
