@@ -34,6 +34,8 @@ export const proxyPins: Chapter = {
     rpc('pin/ls?quiet=true&stream=true', { isUnordered: true }),
     failing(rpc('pin/ls?arg=$six')),
     failing(rpc('pin/ls?arg=$six&type=recursive&stream=true')),
+    rpc('pin/verify'),
+    failing(rpc('pin/verify?verbose=maybe')),
     failing(rpc('pin/ls?type=nonsense')),
 
     rpc('pin/update?arg=$one&arg=$six'),
