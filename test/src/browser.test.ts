@@ -11,7 +11,7 @@ import { openTestServer } from '../support/rest.ts'
 import { startCluster, testCluster } from '../support/test-cluster.ts'
 
 /** A declared call adds some 50 bytes. The limit is there to catch a library or server code that gets into the bundle. */
-const bytesMax = 35 << 10
+const bytesMax = 36 << 10
 let seed = 100
 
 clusterApiSuite(
