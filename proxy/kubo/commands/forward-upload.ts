@@ -24,7 +24,7 @@ import type { UploadTap } from '../pipeline/upload-tap.ts'
 import { formOf } from './arguments.ts'
 import type { Call } from './call.ts'
 import { CommandAnswer, sendFailure } from './command-answer.ts'
-import { type CallContext, pinError } from './context.ts'
+import { type CallContext, nameBytesMax, pinError } from './context.ts'
 import { sendUploadHeartbeats } from './heartbeats.ts'
 import { KuboRoots } from './kubo-roots.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
@@ -55,9 +55,6 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
   /** Called if Kubo is lost. @returns whether another member takes the call, so that no response must be written */
   readonly handOver: (outage: ClusterError) => boolean
 }
-
-/** Kubo refuses a longer name of a pin. */
-const nameBytesMax = 255
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
   const { connection, exchange, signal, abandoned, archives, lease, tap, node } = parts
