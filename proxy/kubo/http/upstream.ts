@@ -45,10 +45,6 @@ interface KuboUploadCall extends Pick<KuboCall, 'headers'> {
   readonly signal: AbortSignal
   /** Gets the bytes of the body first. If it returns `false`, the body ends with {@link brokenChunk} instead of them. */
   readonly admits?: ((bytes: Buffer) => boolean) | undefined
-  /** With `admits`: ends the body in the same way. */
-  readonly cutOff?: AbortSignal
-  /** For `dag/import`: returns the bytes to send. A body that is cut off then ends regularly, or Kubo would not notice a disconnect. */
-  readonly archives?: { read(bytes: Buffer): Buffer } | undefined
 }
 
 /** Dispose of it when the answer has been read or is not needed. That ends the call. */
@@ -170,7 +166,7 @@ export class Upstream implements Disposable {
    * @throws ClusterError `kubo_unreachable`; the reason of `signal`, which ends the call at any time
    */
   async upload(command: string, body: Readable, call: KuboUploadCall): Promise<KuboUpload> {
-    const { query, type, headers = [], signal, admits, cutOff, archives } = call
+    const { query, type, headers = [], signal, admits } = call
     signal.throwIfAborted()
     const authorization = this.authorization === null ? [] : ['Authorization', this.authorization]
     const request = (this.#tlsName === null ? openHttp : openHttps)({
@@ -197,16 +193,14 @@ export class Upstream implements Disposable {
       // Before the request has its connection, Kubo has got nothing.
       if (request.socket === null) return void stop()
       if (!request.socket.writable) return
-      if (archives) return void request.end()
       request.flushHeaders()
       request.socket.write(brokenChunk)
     }
     const transform = (bytes: Buffer, _: unknown, next: TransformCallback) => {
       if (admits?.(bytes) === false) breakBody()
-      else next(null, archives?.read(bytes) ?? bytes)
+      else next(null, bytes)
     }
-    const filter = (admits || archives) && new Transform({ transform })
-    if (filter) cutOff?.addEventListener('abort', breakBody, { once: true })
+    const filter = admits && new Transform({ transform })
     signal.addEventListener('abort', stop, { once: true })
     request.on('close', () => {
       signal.removeEventListener('abort', stop)
