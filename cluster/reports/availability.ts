@@ -49,7 +49,11 @@ export const reasons = {
     applies: ({ kuboOutage }) => kuboOutage !== undefined && isLoginRefusal(kuboOutage)
   },
   kuboDown: { text: 'gets no answer from its Kubo', isSick: true, applies: ({ kuboOutage }) => kuboOutage !== undefined },
-  kuboBlocked: { text: 'waits for a garbage collection in its Kubo', isSick: true, applies: ({ isKuboBlocked }) => isKuboBlocked === true },
+  kuboBlocked: {
+    text: 'waits for a garbage collection or another long command in its Kubo',
+    isSick: true,
+    applies: ({ isKuboBlocked }) => isKuboBlocked === true
+  },
   otherSwarm: { text: 'has a Kubo in another swarm', isSick: false, applies: ({ isInOtherSwarm }) => isInOtherSwarm === true },
   leaving: { text: 'is leaving', isSick: false, applies: ({ isLeaving }) => isLeaving === true },
   drained: { text: 'is being drained', isSick: false, applies: ({ isDraining }) => isDraining === true },

@@ -87,7 +87,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
     expectRoot: block => smallUploads.expectRoot(block),
     admit: async (port, options) => (port === 'proxy' && settings.proxyKubo !== null ? undefined : admission.uploads.admit(options)),
     refusal: () => (settings.proxyKubo === null ? admission.uploads.refusal() : undefined),
-    isCollecting: () =>
+    wouldWait: () =>
       settings.proxyKubo === null && (later.parts.gcGuard.isCollecting || ipfs.tracker.isKuboBlocked || kubo.pinLock.isHeldBySearch),
     // These apply whatever address the proxy has for its Kubo, because two addresses may name the same one.
     lease: (kind, options) => admission.leases.begin(kind, options),

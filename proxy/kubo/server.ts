@@ -430,7 +430,7 @@ class IpfsProxy implements OpenServer {
       if (isOfPins) return refuse(400, 'an argument is missing, or an option cannot be read')
     }
     // An upload that is left pins nothing. The proxy reads it only to meter it, to list the blocks of its archives, or for a garbage collection.
-    const isRead = caller?.beginUpload || this.#uploads.isCollecting() || (path === '/api/v0/dag/import' && hasBody(head))
+    const isRead = caller?.beginUpload || this.#uploads.wouldWait() || (path === '/api/v0/dag/import' && hasBody(head))
     const withPermit = isRead && readUpload(head.target)
     if (withPermit) return this.#run(withPermit, client)
     // Kubo answers before the body has ended, and a reverse proxy would then send no more of it.

@@ -76,7 +76,7 @@ export class UploadRelay implements AsyncDisposable {
   async *run(call: UploadCall, request: RelayedRequest): AsyncGenerator<Added, void, undefined> {
     const { options, caller, body, signal } = call
     const isRelayable = options.pin !== null && options.kubo.get('nocopy') !== 'true'
-    using accepted = isRelayable && this.#parts.uploads.isCollecting() ? await this.#findMember(call, request) : undefined
+    using accepted = isRelayable && this.#parts.uploads.wouldWait() ? await this.#findMember(call, request) : undefined
     if (accepted === undefined) return yield* upload({ ...this.#parts, api: caller.api }, call)
     signal.throwIfAborted()
     signal.addEventListener('abort', () => accepted.stream.destroy(), { once: true })
@@ -151,7 +151,7 @@ export class UploadRelay implements AsyncDisposable {
   /** @throws ClusterError if this peer does not accept the offer */
   async #callOf({ query, token, type, author, layout: wanted }: Offer, signal: AbortSignal): Promise<Omit<UploadCall, 'body'>> {
     const { uploads, access } = this.#parts
-    if (uploads.isCollecting()) throw refused('its Kubo collects garbage too')
+    if (uploads.wouldWait()) throw refused('an upload would wait for its Kubo too')
     const refusal = uploads.refusal()
     if (refusal) throw refusal
     if (!isDeepStrictEqual(await this.#layout(signal), wanted)) throw refused('its Kubo has other Import settings')

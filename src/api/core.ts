@@ -315,8 +315,6 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   readonly isUnchecked?: boolean | undefined
   /** Kubo has made every block of that upload itself, so none is to be waited for. Not available over HTTP. */
   readonly isComplete?: boolean | undefined
-  /** Has no effect. It is part of the released type, so it cannot be removed. */
-  readonly uploadBegan?: number | undefined
   /** `false` if `userAllocations` are only taken over from another pin, so that a balance may move this one. Not available over HTTP. */
   readonly isPlacedByHand?: boolean | undefined
   /** The peers that a client had chosen for that other pin. They are remembered for this one too. Not available over HTTP. */

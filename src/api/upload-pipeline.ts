@@ -26,8 +26,8 @@ export interface UploadApi extends LeaseApi {
   admit(port: 'rest' | 'proxy', options: LeaseOptions): Promise<UploadPermit | undefined>
   /** Why the Kubo behind the IPFS proxy must not even get the uploads that pin nothing, and that would pass to it unread. */
   refusal(): ClusterError | undefined
-  /** Whether the Kubo behind the IPFS proxy collects garbage, is about to, or has its pins locked by another command. An upload would wait there. */
-  isCollecting(): boolean
+  /** Whether an upload would wait for the Kubo behind the IPFS proxy: that Kubo collects garbage, is about to, or has its pins locked. */
+  wouldWait(): boolean
 }
 
 /** Dispose of it when the upload has ended. */

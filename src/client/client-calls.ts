@@ -156,7 +156,6 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
       'isUploaded',
       'isUnchecked',
       'isComplete',
-      'uploadBegan',
       'isQuiet',
       'timestamp',
       'replaces',

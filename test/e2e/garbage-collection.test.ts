@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cid } from '../../src/types.ts'
 import { KuboWorld } from '../support/kubo-world.ts'
 import { beginUpload } from '../support/open-upload.ts'
@@ -55,6 +56,35 @@ test('a busy member finishes its uploads and then collects, while another member
   const earlier = await running.end()
   assert.deepEqual(errorsOf(await collection), [])
   assert.deepEqual([await has(world, earlier), await has(world, garbage)], [true, false])
+})
+
+test('an upload whose blocks are arriving outlasts a collection of the cluster, and fails without a pin after one that Kubo starts', async () => {
+  await using world = await KuboWorld.open({ peers: 2 })
+  const { client, proxy } = world.peer(0)
+  const countBlocks = async () => JSON.parse((await world.kubo(0).call('repo/stat')).text).NumObjects
+  const begin = async (content: Buffer) => {
+    const before = await countBlocks()
+    const running = await beginUpload(`${proxy}/api/v0/add?progress=false&chunker=size-1024`, content, { peer: world.peer(0) })
+    await until('Kubo has stored blocks of the upload', async () => (await countBlocks()) > before + 100)
+    return running
+  }
+
+  const content = randomBytes(mib)
+  const guarded = await begin(content)
+  const collection = collectAtFirst(world)
+  const ready = `http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}/health/ready`
+  await until('the collection has begun', async () => (await fetch(ready)).status === 503)
+  await sleep(1_000)
+  const cid = await guarded.end()
+  assert.deepEqual(errorsOf(await collection), [])
+  const stored = await fetch(`${proxy}/api/v0/cat?offline=true&arg=${cid}`, { method: 'POST' })
+  assert.ok(content.equals(await stored.bytes()))
+
+  const unguarded = await begin(randomBytes(mib))
+  await world.kubo(0).call('repo/gc')
+  await assert.rejects(unguarded.end(), /a garbage collection that was started in Kubo itself: send it again/)
+  const pinned = (await collect(client.allocations())).map(pin => pin.cid)
+  assert.deepEqual(pinned, [cid])
 })
 
 // Evidence for: Automatic garbage collection

@@ -88,7 +88,7 @@ class SmallDisks {
     const { members, clock, agenda, invariants } = this.#world
     const member = members.reduce((one, other) => (shareOf(other) < shareOf(one) ? other : one))
     const { kubo, peer } = member
-    await this.#world.until(() => !peer?.uploads.isCollecting(), { limitMs: copiesMs, everyMs: 500 })
+    await this.#world.until(() => !peer?.uploads.wouldWait(), { limitMs: copiesMs, everyMs: 500 })
     {
       using _lease = await peer?.uploads.lease('unpinned', {})
       kubo.add(rottingFile, null)

@@ -66,7 +66,7 @@ export async function openTestServer(
         requireHolders: async () => {},
         admit: async () => undefined,
         refusal: () => undefined,
-        isCollecting: () => false,
+        wouldWait: () => false,
         ...noLeases
       },
       failover: noOtherMembers,

@@ -169,14 +169,13 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
       name &&
       withNewVersion({ ...name, keep: keep ?? name.keep }, { cid: cid as Cid, path: '', message: '', createdAt: 0, createdBy: '' }).versions
     const drops = name && [...new Set(name.versions.map(version => version.cid))].filter(old => !kept?.some(one => one.cid === old))
-    const { scope, author, signal, turn, isUploaded, uploadBegan, uploadedPaths, isQuiet, origins = [] } = call
+    const { scope, author, signal, turn, isUploaded, uploadedPaths, isQuiet, origins = [] } = call
     return pins.pin(cid, {
       scope,
       author,
       signal,
       turn,
       isUploaded,
-      uploadBegan,
       uploadedPaths,
       isQuiet,
       origins,

@@ -202,7 +202,7 @@ export class CommandRunner {
     const relayed = { gate: this.gate, ports, hasToken: caller !== undefined }
     using exchange = new ReplayableExchange(original)
     // Blocks without a pin are of use in this Kubo alone.
-    const mayGoElsewhere = uploads.isCollecting() && asksForPins(command, context.call)
+    const mayGoElsewhere = uploads.wouldWait() && asksForPins(command, context.call)
     if (mayGoElsewhere && (await failover?.offer(exchange, relayed))) return
     const isDown = upstream.state === 'unresponsive' || (upstream.state === 'stopped' && !client.isKuboUp)
     let outage = isDown ? upstream.outage : undefined

@@ -26,7 +26,7 @@ async function open(api: TestCluster, settings: Settings = {}) {
         requireHolders: async () => {},
         admit: async () => undefined,
         refusal: () => undefined,
-        isCollecting: () => false,
+        wouldWait: () => false,
         ...noLeases,
         openPipeline: async () => undefined
       },

@@ -93,7 +93,7 @@ test('while Kubo collects garbage, it still gets the whole of an upload that a m
   await using kubo = await ScriptedKubo.start({ 'dag/import': reading(200) })
   await using member = await ScriptedKubo.start({ 'dag/import': reading(502) })
   const cluster = await testCluster()
-  cluster.uploads.isCollecting = () => true
+  cluster.uploads.wouldWait = () => true
   const profileFile = join(folder.path, 'profile')
   await using proxy = await openTestIpfsProxy(cluster, kubo, { profileFile }, undefined, clusterOf(member))
   await until('the settings are known', () => existsSync(profileFile))
