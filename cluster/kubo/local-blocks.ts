@@ -18,6 +18,15 @@ interface WalkOptions extends Abortable {
   readonly onGap?: ((cid: Cid) => void) | undefined
 }
 
+/** What one block says of the blocks that it links to. */
+export interface Node {
+  readonly links: readonly Cid[]
+  /** The links have no names, like those from a UnixFS file to its chunks. */
+  readonly isFile: boolean
+  /** For each link of a UnixFS node, the bytes below it. The node may state any figure. Empty for other nodes. */
+  readonly statedSizes: readonly (number | undefined)[]
+}
+
 const cidText = z.string().transform(parseCid)
 const schemas = {
   ref: z.object({ Ref: z.string(), Err: z.string().nullish() }),
@@ -25,7 +34,7 @@ const schemas = {
   block: z.object({ Size: z.number().default(0) }),
   broken: z.object({ Cid: cidText }),
   stat: z.object({ Hash: cidText }),
-  file: z.object({ Links: z.array(z.object({ Name: z.literal('').optional() })) }),
+  unixFs: z.object({ Links: z.array(z.object({ Name: z.string().optional(), Tsize: z.number().optional() })) }),
   entries: z.object({ Entries: z.array(z.object({ Name: z.string(), Hash: cidText })).nullish() })
 }
 /** Subgraphs that a walk remembers, so that it does not enter a shared one again and again. */
@@ -71,14 +80,27 @@ export class LocalBlocks {
       visited.set(cid, true)
       yield cid
       // `refs` is fast, but ends at the first missing block. Then each link is tried by itself.
-      if (!isRaw(cid) && !(yield* this.#refs(cid, options))) for (const link of await this.links(cid, options)) waiting.push(link)
+      if (!isRaw(cid) && !(yield* this.#refs([cid], options))) for (const link of await this.links(cid, options)) waiting.push(link)
     }
   }
 
-  /** @returns whether Kubo has read the whole graph */
-  async *#refs(cid: Cid, { signal }: Abortable): AsyncGenerator<Cid, boolean> {
+  /**
+   * Passes each CID below the roots to `onBlock`, with one call for all of them.
+   * @returns whether Kubo has read all their blocks. Otherwise it is unknown which CIDs were left out
+   */
+  async walkTogether(roots: readonly Cid[], onBlock: (cid: Cid) => Promise<void>, options: Abortable): Promise<boolean> {
+    await using below = this.#refs(roots, options)
+    for (;;) {
+      const step = await below.next()
+      if (step.done) return step.value
+      await onBlock(step.value)
+    }
+  }
+
+  /** @returns whether Kubo has read the whole graphs */
+  async *#refs(roots: readonly Cid[], { signal }: Abortable): AsyncGenerator<Cid, boolean> {
     try {
-      const path = `refs?arg=${cid}&recursive=true&unique=true&offline=true`
+      const path = `refs?${roots.map(root => `arg=${root}&`).join('')}recursive=true&unique=true&offline=true`
       for await (const { Ref, Err } of this.#transport.stream(path, schemas.ref, { signal })) {
         if (Err) return false
         yield parseCid(Ref)
@@ -106,16 +128,18 @@ export class LocalBlocks {
     return (await this.node(cid, options)).links
   }
 
-  /** As {@link links}. `isFile`: they have no names, like those from a UnixFS file to its chunks. */
-  async node(cid: Cid, options: WalkOptions): Promise<{ readonly links: readonly Cid[]; readonly isFile: boolean }> {
+  /** As {@link links}, with what the block says of them. */
+  async node(cid: Cid, options: WalkOptions): Promise<Node> {
     const { isStrict = false, onGap, signal } = options
     try {
       const node = await this.#transport.json(`dag/get?arg=${cid}&offline=true`, z.unknown(), { signal })
-      return { links: linksIn(node), isFile: schemas.file.safeParse(node).success }
+      const entries = schemas.unixFs.safeParse(node).data?.Links
+      const isFile = entries?.every(({ Name }) => !Name) ?? false
+      return { links: linksIn(node), isFile, statedSizes: entries?.map(({ Tsize }) => Tsize) ?? [] }
     } catch (error) {
       if (!isAbsent(error) && (isStrict || !(error instanceof KuboError && error.hasCommandFailed))) throw error
       onGap?.(cid)
-      return { links: [], isFile: false }
+      return { links: [], isFile: false, statedSizes: [] }
     }
   }
 

@@ -20,7 +20,7 @@ interface Unfinished {
   readonly owner: string | undefined
 }
 
-/** What the collections of this peer have seen of a pin. */
+/** What this peer has seen of a pin. */
 interface Progress {
   /** The most blocks that a holder has reported. A holder reports none between its attempts. */
   readonly nodes: number
@@ -43,6 +43,8 @@ export class ArrivingPins {
   readonly #parts: ArrivingPinsParts
   readonly #agreedAt = new Recent<Cid, number>(rememberedMax)
   readonly #progress = new Map<Cid, Progress>()
+  /** What the last call of {@link watch} has seen. It may miss pins, so it does not replace what collections have seen. */
+  #watched = new Map<Cid, Progress>()
   #fetchedMs = new Map<string, number>()
   #unfinished: Unfinished[] = []
 
@@ -57,6 +59,7 @@ export class ArrivingPins {
         if (before !== undefined && !this.#parts.hasArrived(before)) this.#addUnfinished(before)
         this.#agreedAt.delete(cid)
         this.#progress.delete(cid)
+        this.#watched.delete(cid)
       } else if (before === undefined) {
         const nowMs = this.#parts.nowMs()
         this.#agreedAt.set(cid, Math.min(nowMs, Math.max(after.timestamp, nowMs - lagMsMax)))
@@ -94,21 +97,40 @@ export class ArrivingPins {
   }
 
   /**
+   * Notes the progress of pins between collections. Otherwise a collection would have to give every pin that it sees for the first time a
+   * whole period of doubt, and with a dead pin each week it would free nothing.
+   * @param unfinished the copies that are queued, running or have failed
+   */
+  async watch(unfinished: AsyncIterable<PinStatus>): Promise<void> {
+    const watched = new Map<Cid, Progress>()
+    this.onSearch()
+    for await (const status of unfinished) if (watched.set(status.cid, this.#progressOf(status.cid, status)).size === rememberedMax) break
+    this.#watched = watched
+  }
+
+  /**
    * The time for which no holder has been seen to get further than any had before. Failures do not matter: a holder that is stopped or
    * keeps being interrupted never fails. A status does not tell when the last block came, so the time begins when this peer first looks.
    */
-  idleMs(pin: Pin, { peers }: PinStatus): number {
-    const known = this.#progress.get(pin.cid)
+  idleMs(pin: Pin, status: PinStatus): number {
+    const progress = this.#progressOf(pin.cid, status)
+    const { nodes, fetchedMs, lastBlockAt, checkedAt } = progress
+    // So many pins are a backlog or a list of dead CIDs, which must not keep all garbage for ever.
+    if (!this.#progress.has(pin.cid) && this.#progress.size >= (nodes + fetchedMs === 0 ? 1 : 2) * rememberedMax)
+      return Math.max(0, checkedAt - this.agreedAt(pin))
+    this.#progress.set(pin.cid, progress)
+    return checkedAt - lastBlockAt
+  }
+
+  #progressOf(cid: Cid, { peers }: PinStatus): Progress {
+    const [searched, watched] = [this.#progress.get(cid), this.#watched.get(cid)]
+    const known = (watched?.checkedAt ?? 0) > (searched?.checkedAt ?? 0) ? watched : (searched ?? watched)
     // Every attempt first counts the blocks that its holder has already, so only a higher figure than before is progress.
     const nodes = Math.max(known?.nodes ?? 0, ...peers.values().map(({ progress }) => progress?.nodes ?? 0))
-    const fetchedMs = Math.max(known?.fetchedMs ?? 0, this.#fetchedMs.get(pin.cid) ?? 0)
+    const fetchedMs = Math.max(known?.fetchedMs ?? 0, this.#fetchedMs.get(cid) ?? 0)
     const checkedAt = this.#parts.nowMs()
-    // So many pins are a backlog or a list of dead CIDs, which must not keep all garbage for ever.
-    if (known === undefined && this.#progress.size >= (nodes + fetchedMs === 0 ? 1 : 2) * rememberedMax)
-      return Math.max(0, checkedAt - this.agreedAt(pin))
     const lastBlockAt = known?.nodes === nodes && known.fetchedMs === fetchedMs ? Math.min(known.lastBlockAt, checkedAt) : checkedAt
-    this.#progress.set(pin.cid, { nodes, fetchedMs, lastBlockAt, checkedAt })
-    return checkedAt - lastBlockAt
+    return { nodes, fetchedMs, lastBlockAt, checkedAt }
   }
 
   /** Beyond the bound, the shortest lifetimes go, because they add least to a claim. */

@@ -1,5 +1,7 @@
 /** Automatic garbage collection: a member that is short of space collects by itself, and keeps what a program can still count on. */
 import type { AutoGcApi } from '../../../src/api/auto-gc.ts'
+import { ClusterError } from '../../../src/errors.ts'
+import type { Worker } from '../../../src/runtime/worker.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { autoGcOffSection } from '../../health/problems/space-problems.ts'
 import { holds } from '../../placement/allocator.ts'
@@ -20,6 +22,8 @@ import { KeptLists } from './kept-lists.ts'
 import { pauseCalls, pauseRow, pauseTable } from './pause-table.ts'
 import { PauseWatch } from './pause-watch.ts'
 import { countPurged, RemovedContent, type RemovedContentParts } from './removed-content.ts'
+
+const watchMs = 60_000
 
 /** `isWanted` is as in `GcSituation.isWanted` */
 export function buildAutoGc(
@@ -72,8 +76,24 @@ export function buildAutoGc(
     workers: [
       lists.worker,
       ...(settings.autoGc === 'marked' ? [setting.worker] : []),
-      ...(settings.autoGc === false ? [] : [collector.worker])
+      ...(settings.autoGc === false ? [] : [collector.worker, progressWorker(core, { arriving, isOn: () => setting.isOn })])
     ]
+  }
+}
+
+/** Follows the unfinished pins once the member is on its way to a collection. */
+function progressWorker({ ipfs, copies }: Core, { arriving, isOn }: { arriving: ArrivingPins; isOn: () => boolean }): Worker {
+  return {
+    name: 'progress of pins',
+    intervalMs: watchMs,
+    dutyCycle: 0.05,
+    async work(signal) {
+      if (!isOn() || !hasReached('crowded', ipfs.informer.reportSection)) return
+      await arriving.watch(copies.statuses.many({ filter: ['pin_queued', 'pinning', 'pin_error'], signal })).catch(error => {
+        // A peer without the agreed state has a problem of its own.
+        if (!(error instanceof ClusterError)) throw error
+      })
+    }
   }
 }
 

@@ -4,11 +4,11 @@ import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import type { Cid } from '../../../src/types.ts'
-import type { LocalBlocks } from '../../kubo/local-blocks.ts'
+import type { LocalBlocks, Node } from '../../kubo/local-blocks.ts'
 import type { KeptLists } from './kept-lists.ts'
 
 export interface KeptBlocksParts {
-  readonly blocks: Pick<LocalBlocks, 'node' | 'walk' | 'stat'>
+  readonly blocks: Pick<LocalBlocks, 'node' | 'walk' | 'walkTogether' | 'stat'>
   readonly lists: Pick<KeptLists, 'pin'>
   /** Whether the CID has a pin, and Kubo a recursive copy. If the pin is removed afterwards, the next pass walks that copy. */
   readonly isPinned: (cid: Cid) => Promise<boolean>
@@ -22,6 +22,8 @@ export type Visited = Recent<Cid, true>
 const listMax = 10_000
 const visitedMax = 200_000
 const readsAtOnce = 8
+/** A file of one default chunk is smaller than this. So many CIDs fit into the 8 KiB that nginx allows for a request line. */
+const smallEntries = { bytesMax: 257 << 10, perCall: 100 } as const
 
 export class KeptBlocks {
   readonly #parts: KeptBlocksParts
@@ -90,11 +92,31 @@ export class KeptBlocks {
     await this.add(name, options)
     if (isRaw(name) || (await isPinned(cid))) return []
     const walking = { onGap: this.#onGap, signal: options.signal }
-    const { links, isFile } = await blocks.node(name, walking)
-    if (!isFile || links.every(isRaw)) return links
+    const node = await blocks.node(name, walking)
+    if (node.links.every(isRaw)) return node.links
+    if (!node.isFile) return await this.#addSmallEntries(node, visited, options)
     // Each leaf would be a call that sends all its bytes. Kubo reads them by itself instead.
     for await (const below of blocks.walk(name, walking)) await this.add(below, options)
     return []
+  }
+
+  /**
+   * Keeps the small entries of a folder, with one call for many of them. A call for each takes over an hour for a million files.
+   * @returns the links that still have to be entered: the others, and those of a call that has met a gap
+   */
+  async #addSmallEntries({ links, statedSizes }: Node, visited: Visited, options: Abortable): Promise<readonly Cid[]> {
+    const isSmall = (at: number): boolean => (statedSizes[at] ?? Number.POSITIVE_INFINITY) <= smallEntries.bytesMax
+    const small = links.filter((cid, at) => isSmall(at) && !isRaw(cid) && !visited.get(blockCid(cid)))
+    const left = new Set(links)
+    for await (const cids of batches(small, smallEntries.perCall)) {
+      if (!(await this.#parts.blocks.walkTogether(cids.map(blockCid), cid => this.add(cid, options), options))) continue
+      for (const cid of cids) {
+        await this.add(cid, options)
+        visited.set(blockCid(cid), true)
+        left.delete(cid)
+      }
+    }
+    return [...left]
   }
 }
 

@@ -30,6 +30,8 @@ interface Node {
   readonly kubos: readonly PeerId[]
   /** Its links have no names, so Kubo is asked to walk it. */
   readonly isFile?: boolean
+  /** What its parents state. A small one is walked together with its siblings. */
+  readonly size?: number
 }
 
 interface Look {
@@ -37,18 +39,32 @@ interface Look {
   readonly fullness: Fullness
   readonly copy?: Partial<Copy>
   readonly doubt?: Error
+  /** The peer only notes the progress of the pin, and collects nothing. */
+  readonly isWatch?: boolean
 }
 
 /** @returns runs a collection, and gives the raw CIDs that it keeps */
-function collector(nodes: readonly Node[]): (look: Look) => Promise<ReadonlySet<Cid>> {
-  const nodeAt = (peer: PeerId, cid: string) => nodes.find(({ kubos }, number) => cidOf(number) === cid && kubos.includes(peer))
+function collector(nodes: readonly Node[], calls: string[] = []): (look: Look) => Promise<ReadonlySet<Cid>> {
+  const byCid = new Map<string, Node>(nodes.map((node, number) => [cidOf(number), node]))
+  const nodeAt = (peer: PeerId, cid: string) => (byCid.get(cid)?.kubos.includes(peer) ? byCid.get(cid) : undefined)
   const absent = new KuboError(500, JSON.stringify({ Message: 'block was not found locally (offline): ipld: could not find it' }))
   const json = async (path: string): Promise<unknown> => {
+    calls.push(path)
     const node = nodeAt(self, /arg=(\w+)/.exec(path)?.[1] ?? '')
     if (node === undefined) throw absent
-    return { Size: 1, Links: node.links.map(link => ({ Hash: { '/': cidOf(link) }, Name: node.isFile ? '' : 'name' })) }
+    const entryOf = (link: number) => ({ Hash: { '/': cidOf(link) }, Name: node.isFile ? '' : 'name', Tsize: nodes[link]?.size })
+    return { Size: 1, Links: node.links.map(entryOf) }
   }
-  const stream = () => streamOf([{ Ref: '', Err: 'a block is missing' }])
+  /** As `refs`, which gives up at the first block that Kubo lacks. */
+  async function* stream(path: string) {
+    calls.push(path)
+    const reached = new Set(new URLSearchParams(path.slice('refs?'.length)).getAll('arg'))
+    for (const cid of reached) {
+      const node = nodeAt(self, cid)
+      if (node === undefined) return yield { Ref: '', Err: 'a block is missing' }
+      for (const link of node.links.map(cidOf)) if (!reached.has(link) && reached.add(link)) yield { Ref: link }
+    }
+  }
   const pin: Pin = { ...examplePin, cid: cidOf(0), mode: 'recursive', timestamp: 0 }
   let nowMs = 0
   let listed = new Set<Cid>()
@@ -66,7 +82,7 @@ function collector(nodes: readonly Node[]): (look: Look) => Promise<ReadonlySet<
   }
   const arriving = new ArrivingPins(facts)
   const trash = { rows: () => streamOf([]), sizeOf: async () => 0, isInMassRemoval: () => false, hasLastRoomOnly: () => false }
-  return async ({ atMs, fullness, copy, doubt }) => {
+  return async ({ atMs, fullness, copy, doubt, isWatch }) => {
     nowMs = atMs
     listed = new Set()
     const retention = new GraceRetention(
@@ -87,7 +103,8 @@ function collector(nodes: readonly Node[]): (look: Look) => Promise<ReadonlySet<
       },
       { fullness, removed: new RemovedContent({ ...facts, ...trash }, { releaseBytes: 0 }) }
     )
-    const status = { peers: new Map([[second, { status: 'pinning', progress: null, ...copy }]]) } as unknown as PinStatus
+    const status = { cid: pin.cid, peers: new Map([[second, { status: 'pinning', progress: null, ...copy }]]) } as unknown as PinStatus
+    if (isWatch) return arriving.watch(streamOf([status])).then(() => listed)
     retention.onSearch()
     await retention.onIncomplete(pin, status, doubt ? { doubt } : {})
     await retention.prepare({})
@@ -100,7 +117,7 @@ function collector(nodes: readonly Node[]): (look: Look) => Promise<ReadonlySet<
 // Evidence for: Automatic garbage collection
 test('a stalled pin keeps exactly the blocks that can be reached from its root, through whichever Kubos have the nodes', async () => {
   const kubos = fc.subarray([self, second, third])
-  const node = fc.record({ links: fc.array(fc.nat(11), { maxLength: 4 }), kubos, isFile: fc.boolean() })
+  const node = fc.record({ links: fc.array(fc.nat(11), { maxLength: 4 }), kubos, isFile: fc.boolean(), size: fc.constantFrom(1, 1e9) })
   await fc.assert(
     fc.asyncProperty(fc.array(node, { minLength: 12, maxLength: 12 }), async drawn => {
       const nodes = drawn.map((one, number) => ({ ...one, links: one.links.filter(link => link > number) }))
@@ -115,6 +132,16 @@ test('a stalled pin keeps exactly the blocks that can be reached from its root, 
   )
 })
 
+test('the blocks of a thousand small files in a folder are kept with a few calls', async () => {
+  const files = Array.from({ length: 1_000 }, () => ({ links: [], kubos: [self], size: 100 }))
+  const calls: string[] = []
+  const collect = collector([{ links: files.map((_, at) => at + 1), kubos: [self] }, ...files], calls)
+
+  const kept = await collect({ atMs: hourMs, fullness: outOfRoom })
+
+  assert.deepEqual([kept.size, calls.length], [1_001, 12])
+})
+
 test('a pin that never fails keeps what it only may need for a bounded time, and not on a member that is out of room', async () => {
   const keptAt = async (fullness: Fullness, times: readonly number[]): Promise<boolean[]> => {
     const collect = collector([])
@@ -125,6 +152,17 @@ test('a pin that never fails keeps what it only may need for a bounded time, and
   assert.deepEqual(await keptAt(withRoom, [0, hourMs - 1, hourMs]), [true, true, false])
   assert.deepEqual(await keptAt(nearlyFull, [0, 59_999, 60_000]), [true, true, false])
   assert.deepEqual(await keptAt(outOfRoom, [0]), [false])
+})
+
+test('the first collection keeps nothing for a pin that was watched to be stalled, unless it has had a new block since', async () => {
+  const keptWith = async (nodes: readonly [number, number, number]): Promise<boolean> => {
+    const collect = collector([])
+    const at = (atMs: number, look: 0 | 1 | 2) => ({ atMs, fullness: withRoom, copy: { progress: { nodes: nodes[look], bytes: null } } })
+    await collect({ ...at(1_000, 0), isWatch: true })
+    await collect({ ...at(61_000, 1), isWatch: true })
+    return (await collect(at(1_000 + hourMs, 2))).has(removedBlock)
+  }
+  assert.deepEqual([await keptWith([3, 3, 3]), await keptWith([3, 4, 0]), await keptWith([3, 3, 4])], [false, true, true])
 })
 
 test('the part of a pin that was cancelled or does not fit goes once it has stalled', async () => {
