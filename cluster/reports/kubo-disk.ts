@@ -86,7 +86,7 @@ export class KuboDisk {
     const { fileSystem, folder = this.#count.last?.value.folder } = disk
     if (fileSystem === undefined) return { repoBytes: size.repoBytes, freeBytes: disk.freeBytes }
     const seen = await finder.find({ ...disk, folder })
-    const usage = { ...size, freeBytes: seen?.freeBytes ?? disk.freeBytes }
+    const usage = { ...size, freeBytes: seen?.freeBytes ?? disk.freeBytes, usedInodes: seen?.inodes?.used }
     // Without `$IPFS_PATH`, Kubo names its folder only with a count.
     if (folder === undefined) this.#countIfDue(usage)
     if (!hasFiles()) return { repoBytes: size.repoBytes, freeBytes: usage.freeBytes }
@@ -159,9 +159,16 @@ export class KuboDisk {
   }
 }
 
-/** New bytes may be one large block or many tiny ones, so only a measurement raises the number. A collection lowers it at once. */
-function objectsIn({ last }: Pick<PacedMeasurement<{ readonly objects: number }>, 'last'>, { repoBytes }: Usage): number | undefined {
-  return last && Math.round(last.value.objects * (repoBytes < last.usage.repoBytes ? repoBytes / last.usage.repoBytes : 1))
+/**
+ * The blocks in Kubo, from the last measurement. New bytes may be one large block or many tiny ones, so they do not raise the number, but new
+ * inodes do. A collection lowers it at once.
+ */
+function objectsIn({ last }: Pick<PacedMeasurement<{ readonly objects: number }>, 'last'>, now: Usage): number | undefined {
+  if (last === undefined) return undefined
+  const { value, usage: then } = last
+  const byBytes = Math.round(value.objects * (now.repoBytes < then.repoBytes ? now.repoBytes / then.repoBytes : 1))
+  if (now.usedInodes === undefined || then.usedInodes === undefined) return byBytes
+  return Math.max(byBytes, value.objects + now.usedInodes - then.usedInodes)
 }
 
 /** After one failed write to its journal, Kubo's database repeats that error until a restart, however much is free. */

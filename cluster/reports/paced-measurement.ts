@@ -11,7 +11,10 @@ export interface PacedMeasurementParts {
 }
 
 /** The figures that are cheap to get, by which a change is noticed. */
-export type Usage = Pick<DiskFacts, 'repoBytes' | 'maxBytes' | 'freeBytes'>
+export interface Usage extends Pick<DiskFacts, 'repoBytes' | 'maxBytes' | 'freeBytes'> {
+  /** Of the whole disk, if the peer sees it. */
+  readonly usedInodes?: number | undefined
+}
 
 /**
  * After a change by this share of the space, the pause is so many times as long as the last measurement took. Tiny files in 0.2 % of an

@@ -134,6 +134,15 @@ test('tiny files after many large ones are noticed, although they hardly change 
   assert.equal(await shown({ objects: 5.6e6, bytesEach: 20 }), 'about 92 % inodes')
 })
 
+test('on a disk that the peer sees, tiny files count as they arrive, and not only after the next measurement', async () => {
+  for (const machine of [{ blocks: 'blocks' }, {}]) {
+    const { state, shown, isNearlyFull } = world(machine)
+    assert.equal(await shown({ objects: 3e6, othersFiles: 1_000 }), '49 % inodes')
+    state.objects = 5.6e6
+    assert.equal(await isNearlyFull(), true)
+  }
+})
+
 test('a wrong count is corrected only beyond the margin of the sample, and the correction follows later writes and a recount', async () => {
   const { state, read, settled } = world({ blocks: 'blocks' })
   const usedBytes = 100_000 * largeBytes
