@@ -11,7 +11,8 @@ import type { Command } from '../support/daemon-process.ts'
 import { releasedProgram } from '../support/releases.ts'
 
 export interface Product extends AsyncDisposable {
-  /** It needs the variables of {@link timesAt}. */
+  readonly program: string
+  /** That of {@link buildProduct} needs the variables of {@link timesAt}. */
   readonly command: Command
 }
 
@@ -42,7 +43,30 @@ isCollectionDue = (isDue => ({ last, ...situation }) =>
 )(isCollectionDue)`
 
 /** @param commit the full name of a commit. Without it, the files of this checkout are taken */
-export async function buildProduct(commit: string | undefined): Promise<Product> {
+export function buildProduct(commit: string | undefined): Promise<Product> {
+  return buildChanged(commit, async folder => {
+    await rewrite(folder, 'cluster/features/auto-gc/gc-decision.ts', source =>
+      source.replace(/^export function isCollectionDue\(/m, 'export let isCollectionDue = function (').concat(eagerSchedule)
+    )
+    for (const pattern of retentionSources)
+      await rewrite(folder, pattern, source => withFasterMinutes(source, `process.env.${speedVariable}`))
+    // The one time that is out of proportion: after a day, restores would never race with the collection of their blocks. 0.8.0 has no such day.
+    if ((await readFile(join(folder, 'cluster/features/trash/trash.ts'), 'utf8')).includes('restorableMs') || commit === undefined)
+      await rewrite(folder, 'cluster/features/trash/trash.ts', source => source.replace(/(?<=\brestorableMs = )\w+/, String(minuteMs)))
+  })
+}
+
+/** A peer in which only the grace periods, and the times for which a pin keeps what it may need, pass `speed` times as fast. */
+export function buildWithFasterGrace(commit: string | undefined, speed: number): Promise<Product> {
+  return buildChanged(commit, async folder => {
+    await rewrite(folder, 'cluster/features/auto-gc/grace-rule.ts', source => withFasterMinutes(source, String(speed)))
+    // At that speed, the peer would ask for the progress of pins without a pause. 0.8.0 does not ask.
+    if (commit === undefined)
+      await rewrite(folder, 'cluster/features/auto-gc/auto-gc-feature.ts', source => source.replace(/(?<=\bwatchMs = )\w+/, '1_000'))
+  })
+}
+
+async function buildChanged(commit: string | undefined, change: (folder: string) => Promise<void>): Promise<Product> {
   const origin = commit === undefined ? resolve(import.meta.dirname, '../..') : dirname(dirname(await releasedProgram(commit)))
   await using stack = new AsyncDisposableStack()
   // `fitConfigTo` knows a release by its path.
@@ -51,18 +75,11 @@ export async function buildProduct(commit: string | undefined): Promise<Product>
   for (const name of ['src', 'proxy', 'cluster', 'cli', 'package.json'])
     await cp(join(origin, name), join(folder, name), { recursive: true })
   await symlink(join(origin, 'node_modules'), join(folder, 'node_modules'))
-
-  await rewrite(folder, 'cluster/features/auto-gc/gc-decision.ts', source =>
-    source.replace(/^export function isCollectionDue\(/m, 'export let isCollectionDue = function (').concat(eagerSchedule)
-  )
-  for (const pattern of retentionSources) await rewrite(folder, pattern, withFasterMinutes)
-  // The one time that is out of proportion: after a day, restores would never race with the collection of their blocks. 0.8.0 has no such day.
-  if ((await readFile(join(folder, 'cluster/features/trash/trash.ts'), 'utf8')).includes('restorableMs') || commit === undefined)
-    await rewrite(folder, 'cluster/features/trash/trash.ts', source => source.replace(/(?<=\brestorableMs = )\w+/, String(minuteMs)))
-
+  await change(folder)
   await promisify(execFile)(process.execPath, [join(folder, 'cli/bundle.js')])
   const owned = stack.move()
-  return { command: [process.execPath, join(folder, 'cli/bin.js'), 'daemon'], [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  const program = join(folder, 'cli/bin.js')
+  return { program, command: [process.execPath, program, 'daemon'], [Symbol.asyncDispose]: () => owned.disposeAsync() }
 }
 
 /** The environment of a peer whose times pass at `speed`. */
@@ -74,10 +91,10 @@ export function timesAt(speed: number): Record<string, string> {
   return { ...Object.fromEntries(settings), [speedVariable]: String(speed) }
 }
 
-/** A literal that is a whole number of minutes is taken for a time. */
-function withFasterMinutes(source: string): string {
+/** A literal that is a whole number of minutes is taken for a time. @param speed an expression */
+function withFasterMinutes(source: string, speed: string): string {
   return source.replace(/\b\d+(_\d{3})+\b/g, literal =>
-    Number(literal.replaceAll('_', '')) % 60_000 === 0 ? `(${literal} / process.env.${speedVariable})` : literal
+    Number(literal.replaceAll('_', '')) % 60_000 === 0 ? `(${literal} / ${speed})` : literal
   )
 }
 

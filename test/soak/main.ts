@@ -17,7 +17,7 @@ const usage = `npm run soak -- [--minutes N] [--seed S] [--out FOLDER] [--lose-c
   --seed          what customers do, and what is killed; drawn if not given
   --out           an empty folder for the samples, the plot, the logs and the data; a temporary one if not given
   --lose-content  deletes an acknowledged file from all Kubos before the final checks: this must fail
-  --year          another scenario, as root: small disks take ten times their capacity in 20 minutes, or less in fewer
+  --year          another scenario, as root: small disks take ten times their capacity in 40 minutes, or less in fewer
   --released      runs that scenario on the last release
 
 Needs Linux, nginx, Caddy, openssl, and a clone with the commit of the last release.`

@@ -42,7 +42,7 @@ export class Service {
 
   start(): void {
     const [file, ...words] = this.command
-    const isReleased = file.endsWith('bin.js') && file !== bin
+    const isReleased = file.includes('bundled-releases')
     const log = openSync(join(this.#run.folder, 'logs', `${this.name}${isReleased ? '.released' : ''}.log`), 'a')
     const child = killOnExit(spawn(file, words, { env: { PATH, ...this.variables }, stdio: ['ignore', log, log] }))
     closeSync(log)

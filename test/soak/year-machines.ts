@@ -5,7 +5,6 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FlotillaClient } from '../../src/client/node-client.ts'
-import { bin } from '../support/command.ts'
 import { flotilla, Kubo, Service } from './programs.ts'
 import { offsets } from './proxies.ts'
 import { type Run, waitFor } from './run.ts'
@@ -26,6 +25,7 @@ interface Machine {
 interface Site {
   readonly disks: readonly string[]
   readonly program: string
+  readonly isReleased: boolean
   /** Of a block of ports for each disk, and one for HAProxy. */
   readonly base: number
 }
@@ -71,7 +71,7 @@ export class Machines implements AsyncDisposable {
 
   /** The settings are those that `flotilla install` writes. Only times are shortened, because the disks fill thousands of times faster. */
   async create(place: number): Promise<void> {
-    const { disks, program } = this.#site
+    const { disks, program, isReleased } = this.#site
     const { bavail, bsize } = statfsSync(disks[place] ?? '')
     const limitBytes = Math.floor(limitShare * bavail * bsize)
     const kubo = await Kubo.start(this.#run, `kubo-${place}`, { within: disks[place] ?? '', limitBytes })
@@ -98,7 +98,7 @@ export class Machines implements AsyncDisposable {
       CLUSTER_IPFSHTTP_NODEMULTIADDRESS: kubo.repository.address,
       ...(founder && { CLUSTER_PEERADDRESSES: `${at('peers', 0)}/p2p/${founder}` }),
       CLUSTER_FLOTILLA_AUTOGC: 'true',
-      ...(program === bin && { CLUSTER_FLOTILLA_AUTOBALANCE: 'if-new' })
+      ...(!isReleased && { CLUSTER_FLOTILLA_AUTOBALANCE: 'if-new' })
     }
     await flotilla(this.#run, ['init'], { program, variables })
     const peer = new Service(this.#run, name, { command: [program, 'daemon'], variables })

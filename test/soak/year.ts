@@ -1,5 +1,5 @@
 /**
- * A year in twenty minutes: small disks take ten times their capacity, with an outage, a new and a replaced machine, pins that can never be
+ * A year in forty minutes: small disks take ten times their capacity, with an outage, a new and a replaced machine, pins that can never be
  * completed, and no operator.
  */
 import { join } from 'node:path'
@@ -11,18 +11,18 @@ import { messageOf } from '../../src/errors.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
 import { formatSize } from '../../src/text/size.ts'
 import type { Cid } from '../../src/types.ts'
+import { buildWithFasterGrace } from '../gc-stress/product.ts'
 import type { Random } from '../sim/random.ts'
-import { bin } from '../support/command.ts'
 import { blockOf } from '../support/dags.ts'
 import { freeBase } from '../support/ports.ts'
-import { released, releasedProgram } from '../support/releases.ts'
+import { released } from '../support/releases.ts'
 import { smallDisk, usedShareOf } from '../support/small-disk.ts'
 import { bytesOf } from './ledger.ts'
 import { Kubo } from './programs.ts'
 import { hangMs, type Run } from './run.ts'
 import { copies, Machines } from './year-machines.ts'
 
-export const yearMinutes = 20
+export const yearMinutes = 40
 /** A run in which one of these never succeeded has not tested it. */
 export const yearActivities = [
   'uploads',
@@ -74,8 +74,8 @@ export async function year(run: Run, { minutes, isReleased }: { readonly minutes
   const disks: string[] = []
   for (const mebibytes of diskMebibytes) disks.push((await smallDisk(owner, { mebibytes, isLikeLarge: true })) ?? '')
   if (disks.includes('')) return
-  const program = isReleased ? await releasedProgram(released) : bin
-  const machines = opened.use(new Machines(run, { disks, program, base: await freeBase(disks.length + 1) }))
+  const { program } = opened.use(await buildWithFasterGrace(isReleased ? released : undefined, (365 * 24 * 60) / yearMinutes))
+  const machines = opened.use(new Machines(run, { disks, program, isReleased, base: await freeBase(disks.length + 1) }))
   for (let place = 0; place < disks.length - 1; place++) await machines.create(place)
   await machines.startBalancer()
   const origin = await Kubo.start(run, 'origin-kubo', { within: join(run.folder, 'data'), limitBytes: 1e9 })
