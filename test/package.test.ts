@@ -14,7 +14,6 @@ import { testCid } from './support/cids.ts'
 import { DaemonProcess } from './support/daemon-process.ts'
 import { FakeKubo } from './support/fake-kubo.ts'
 import { type InstalledPackage, installPackage } from './support/package.ts'
-import { releasePrograms } from './support/release-programs.ts'
 import { openTestServer } from './support/rest.ts'
 import { testCluster } from './support/test-cluster.ts'
 import { until } from './support/until.ts'
@@ -112,11 +111,7 @@ describe('the package', () => {
     )
   }
 
-  test('programs that were written against earlier releases compile', async () => {
-    assert.equal(await compile(Object.values(releasePrograms)), '')
-  })
-
-  test('a wrong argument or result of a newer method compiles with ClusterApi, and not with TypedClusterApi', async () => {
+  test('a wrong argument or result compiles neither with ClusterApi nor with TypedClusterApi', async () => {
     const programWith = (api: string) => `import { type ${api} as Api, FlotillaClient, parseCid } from 'flotilla'
       const cluster: Api = new FlotillaClient({ address: '' })
       export const right: Promise<boolean> = cluster.explain(parseCid('')).then((one: { isPinned: boolean }) => one.isPinned)
@@ -125,7 +120,7 @@ describe('the package', () => {
       export const wrong: Promise<string> = cluster.tokens()`
     const errors = await compile([programWith('ClusterApi'), programWith('TypedClusterApi')])
     const found = [...errors.matchAll(/(\d\.ts)\((\d+),\d+\): error/g)].map(([, file, line]) => `${file}:${line}`)
-    assert.deepEqual(found, ['1.ts:4', '1.ts:5', '1.ts:6'], errors)
+    assert.deepEqual(found, ['0.ts:4', '0.ts:5', '0.ts:6', '1.ts:4', '1.ts:5', '1.ts:6'], errors)
   })
 
   test('its program prints its version', async () => {

@@ -1,6 +1,6 @@
 /**
  * `ClusterApi`, the one interface between the cluster and its servers. The cluster implements it, the servers expose it, the typed client
- * implements it over HTTP, and the CLI uses it. The package exports it as `TypedClusterApi`, see `index.ts`.
+ * implements it over HTTP, and the CLI uses it. The package exports it under this name, and also as `TypedClusterApi`.
  *
  * This is the one file in `src` that lists the features.
  */
@@ -20,7 +20,7 @@ import { type CustomersApi, customersCalls, type TokenAllowance } from './custom
 import type { Declaration } from './declaration.ts'
 import { type FeedApi, feedCalls } from './feed.ts'
 import { type FollowersApi, followersCalls } from './followers.ts'
-import { type NamesApi, namesCalls, type RemovedNamesApi } from './names.ts'
+import { type NamesApi, namesCalls } from './names.ts'
 import { type PinSizesApi, pinSizesCalls } from './pin-sizes.ts'
 import { type ReplicationApi, replicationCalls } from './replication.ts'
 import type { Right } from './rights.ts'
@@ -56,7 +56,6 @@ export interface ClusterApi
     TrashApi,
     TakedownApi,
     NamesApi,
-    RemovedNamesApi,
     BackupApi,
     BalanceApi,
     AutoGcApi,

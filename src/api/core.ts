@@ -339,8 +339,6 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   readonly isQuiet?: boolean | undefined
   /** The caller, who is recorded as the pin's author. */
   readonly author?: Author | undefined
-  /** @deprecated Has no effect: the cluster checks quotas itself. */
-  readonly quota?: { readonly prefix: string; readonly lastPin: number } | undefined
 }
 
 /** Selects a request of a pin, and makes a change conditional. */

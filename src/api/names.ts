@@ -47,7 +47,7 @@ export interface Name {
   readonly createdBy: string
   /** A removed name has only its key, so that setting it again gives the same IPNS name. */
   readonly removedAt: number | null
-  /** Set if the name is removed, and {@link RemovedNamesApi.restoreName} can undo that. */
+  /** Set if the name is removed, and {@link NamesApi.restoreName} can undo that. */
   readonly isRestorable?: boolean | undefined
 }
 
@@ -255,10 +255,7 @@ export interface NamesApi {
 
   /** Creates or changes a name whose versions the leader takes from `source`, which is `/ipns/…`. Returns before the first version. */
   trackName(label: string, source: IpfsPath, options?: TrackNameOptions & NameCall): Promise<Name>
-}
 
-/** This call is apart from {@link NamesApi}, which programs for 0.3.0 may implement. */
-export interface RemovedNamesApi {
   /**
    * Undoes a removal of the last 30 days. The name gets its versions back from the trash, and those of its domains that no other name has
    * taken. If the version that it served has no copy, it comes back without a current one.
@@ -407,7 +404,7 @@ const parseSource = serverOnly((given: string): IpfsPath => {
   return source
 })
 
-export const namesCalls: Declarations<NamesApi & RemovedNamesApi> = {
+export const namesCalls: Declarations<NamesApi> = {
   names: { route: null, optionsAt: 0, right: 'read', customers: 'scoped' },
   name: { route: null, optionsAt: 1, right: 'read', customers: 'scoped' },
   setName: {

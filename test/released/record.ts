@@ -2,7 +2,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { released, releasedProgram } from '../support/releases.ts'
-import { declarationsIn, pack } from './declarations.ts'
 import { commandsIn, type Entries, exportsIn, openApiIn } from './surface.ts'
 
 const checkout = join(await releasedProgram(released), '../..')
@@ -18,4 +17,3 @@ mkdirSync(folder, { recursive: true })
 record('openapi.json', await openApiIn(checkout))
 record('commands.json', await commandsIn(checkout))
 record('exports.json', await exportsIn(checkout))
-writeFileSync(join(folder, 'types.txt'), pack(declarationsIn(checkout)))

@@ -1,7 +1,7 @@
 /** Names: labels with versions, IPNS keys and domains. Each version is a pin request. */
 
 import type { ContentApi } from '../../../src/api/gateway.ts'
-import type { NamesApi, RemovedNamesApi } from '../../../src/api/names.ts'
+import type { NamesApi } from '../../../src/api/names.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { resolvePath } from '../../content/resolve-path.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
@@ -26,7 +26,7 @@ import { TrackedNames } from './tracked-names.ts'
 import { trackedNamesBehind, trackedNamesSection } from './tracking-problems.ts'
 import { versionHook } from './version-requests.ts'
 
-export interface NamesFeature extends Feature<NamesApi & RemovedNamesApi> {
+export interface NamesFeature extends Feature<NamesApi> {
   readonly hooks: Pick<Hooks, 'versions' | 'paths' | 'stage' | 'placeStaged'>
   readonly names: Names
   /** The problems of a customer's names. */
