@@ -50,7 +50,7 @@ export const coreCalls: Declarations<CoreApi> = {
     args: [cid],
     options: { consistency: param.consistency },
     returns: pinJson,
-    client: { isRecent: false, needsPin: true }
+    client: { needsPin: true }
   },
   requests: {
     route: 'GET /pins/:cid/requests',
@@ -69,7 +69,7 @@ export const coreCalls: Declarations<CoreApi> = {
     args: [cid],
     options: { network: param.flag('network', doc('`true`: also checks whether other nodes can fetch it, for up to 25 s')) },
     returns: placementJson,
-    client: { isRecent: false, needsPin: true }
+    client: { needsPin: true }
   },
 
   // ---- copies ----
@@ -89,8 +89,7 @@ export const coreCalls: Declarations<CoreApi> = {
         doc('`true`: if the CID is not pinned, asks the Kubos for manual pins of it; ignored for a token with a prefix')
       )
     },
-    returns: pinStatusJson,
-    client: { isRecent: false }
+    returns: pinStatusJson
   },
   follow: {
     route: 'GET /pins/:cid/progress',
@@ -116,7 +115,7 @@ export const coreCalls: Declarations<CoreApi> = {
       )
     },
     yields: pinProgressJson,
-    client: { needsPin: true, endsWithDone: true }
+    client: { endsWithDone: true }
   },
   recover: {
     route: 'POST /pins/:cid/recover',
@@ -126,7 +125,7 @@ export const coreCalls: Declarations<CoreApi> = {
     args: [cid],
     options: { local: param.local },
     returns: pinStatusJson,
-    client: { isRecent: false, isRepeatable: true }
+    client: { isRepeatable: true }
   },
   recoverAll: {
     route: 'POST /pins/recover',
@@ -144,8 +143,7 @@ export const coreCalls: Declarations<CoreApi> = {
         })
       )
     },
-    yields: pinStatusJson,
-    client: { isRecent: false }
+    yields: pinStatusJson
   },
   cancel: {
     route: 'DELETE /pins/:cid/operation',
@@ -155,7 +153,7 @@ export const coreCalls: Declarations<CoreApi> = {
     args: [cid],
     options: { local: param.local },
     returns: pinStatusJson,
-    client: { isRecent: false, isRepeatable: true }
+    client: { isRepeatable: true }
   },
 
   // ---- blocks and repositories ----
@@ -184,8 +182,7 @@ export const coreCalls: Declarations<CoreApi> = {
       sizeOnly: param.flag('size-only', doc('`true`: does not count objects')),
       limitMs: param.count('limit-ms', doc('the longest time for one Kubo', { absent: 'a minute' }))
     },
-    yields: repositorySizeJson,
-    client: { isRecent: false }
+    yields: repositorySizeJson
   },
   collectGarbage: {
     route: 'POST /ipfs/garbage',
@@ -195,7 +192,7 @@ export const coreCalls: Declarations<CoreApi> = {
     isSigned: true,
     options: { which },
     yields: collectedJson,
-    client: { isRecent: false, isLong: true, mayPause: true }
+    client: { isLong: true, mayPause: true }
   },
 
   // ---- health ----
@@ -205,24 +202,21 @@ export const coreCalls: Declarations<CoreApi> = {
     doc: doc('shows the state of the whole cluster'),
     right: 'read',
     customers: 'filtered',
-    returns: overviewJson,
-    client: { isRecent: false }
+    returns: overviewJson
   },
   shortage: {
     route: 'GET /health/pins',
     doc: doc('counts the pins that have too few copies now'),
     right: 'read',
     customers: 'filtered',
-    returns: shortageJson,
-    client: { isRecent: false }
+    returns: shortageJson
   },
   activity: {
     route: 'GET /health/activity',
     doc: doc('counts new pins and copies of the last day'),
     right: 'read',
     customers: 'filtered',
-    returns: activityJson,
-    client: { isRecent: false }
+    returns: activityJson
   },
   events: {
     route: 'GET /events',
@@ -236,7 +230,7 @@ export const coreCalls: Declarations<CoreApi> = {
       follow: param.flag('follow', doc('`true`: new events follow'))
     },
     yields: eventJson,
-    client: { isRecent: false, mayPause: true }
+    client: { mayPause: true }
   },
 
   // ---- members ----
@@ -247,16 +241,14 @@ export const coreCalls: Declarations<CoreApi> = {
     doc: doc('shows the peer that answers'),
     right: 'read',
     customers: 'filtered',
-    returns: peerInfoJson,
-    client: { isRecent: false }
+    returns: peerInfoJson
   },
   version: {
     route: 'GET /version',
     doc: doc('shows the version of the peer that answers'),
     right: 'read',
     customers: 'unfiltered',
-    returns: versionJson,
-    client: { isRecent: false }
+    returns: versionJson
   },
   peers: {
     route: 'GET /peers',
@@ -264,8 +256,7 @@ export const coreCalls: Declarations<CoreApi> = {
     right: 'read',
     customers: 'refused',
     yields: peerInfoJson,
-    takesReader: true,
-    client: { isRecent: false }
+    takesReader: true
   },
   leave: {
     route: 'DELETE /peers/self',
@@ -274,7 +265,7 @@ export const coreCalls: Declarations<CoreApi> = {
     customers: 'refused',
     isSigned: true,
     options: { force },
-    client: { isRecent: false, isLong: true }
+    client: { isLong: true }
   },
   removePeer: {
     route: 'DELETE /peers/:peer',
@@ -284,7 +275,7 @@ export const coreCalls: Declarations<CoreApi> = {
     isSigned: true,
     args: [param.path('peer', parsePeerId)],
     options: { force },
-    client: { isRecent: false, isLong: true }
+    client: { isLong: true }
   },
   plan: {
     route: 'GET /peers/plan',
@@ -293,7 +284,7 @@ export const coreCalls: Declarations<CoreApi> = {
     customers: 'refused',
     options: { drained: param.parsed('drained', parsePeerId, doc('plans as if the peer with this id were drained', { absent: 'none' })) },
     returns: planJson,
-    client: { isRecent: false, isLong: true }
+    client: { isLong: true }
   },
   invitations: {
     route: 'GET /invitations',
@@ -335,8 +326,7 @@ export const coreCalls: Declarations<CoreApi> = {
     doc: doc('shows how far the replacement of the network secret is'),
     right: 'administer',
     customers: 'refused',
-    returns: secretStatusJson,
-    client: { isRecent: false }
+    returns: secretStatusJson
   },
   replaceSecret: {
     route: 'POST /secret/replace',
@@ -345,8 +335,7 @@ export const coreCalls: Declarations<CoreApi> = {
     customers: 'refused',
     isSigned: true,
     options: { keepOld: param.flag('keep-old', doc('`true`: the old secret stays valid')) },
-    returns: secretStatusJson,
-    client: { isRecent: false }
+    returns: secretStatusJson
   },
   endOldSecret: {
     route: 'POST /secret/end-old',
@@ -354,7 +343,6 @@ export const coreCalls: Declarations<CoreApi> = {
     right: 'administer',
     customers: 'refused',
     isSigned: true,
-    returns: secretStatusJson,
-    client: { isRecent: false }
+    returns: secretStatusJson
   }
 }

@@ -75,8 +75,6 @@ interface RouteNotes {
 }
 
 interface ClientHints {
-  /** By default, the client takes an unknown route as the sign of an older peer. `false` is for the routes of the first versions. */
-  readonly isRecent?: false
   /** The response may take hours to begin, so there is no timeout. */
   readonly isLong?: true
   /** The same for the time between two of its items. */

@@ -40,20 +40,24 @@ describeFields(pinWithCopiesJson, {
   owner_count: 'the number of all its owners'
 })
 
-/** Echoes the filters that older peers ignore, so that a client can distinguish its unfiltered page from a filtered one. */
-export const pinsPageJson = object<
-  PinsPage & Pick<PinQuery, 'isWeakest'> & Partial<Readonly<Record<'shortage' | 'cid' | 'owner', string | undefined>>>
->({
+export const pinsPageJson = object<PinsPage>({
   pins: field('pins', list(pinWithCopiesJson)),
   total: field('total', { ...integer, schema: count.schema }),
   isTotalExact: field('total_is_exact', flag),
-  next: field('next', nullable(text)),
+  next: field('next', nullable(text))
+})
+
+/** The page as a peer sends it. It repeats four of the filters, without which the client of 0.8.0 refuses a filtered page. */
+export const sentPinsPageJson = object<
+  PinsPage & Pick<PinQuery, 'isWeakest'> & Partial<Readonly<Record<'shortage' | 'cid' | 'owner', string | undefined>>>
+>({
+  ...pinsPageJson.fields,
   shortage: optional('shortage', text),
   isWeakest: optional('weakest', flag),
   cid: optional('cid', text),
   owner: optional('owner', text)
 })
-component(pinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.', {
+component(sentPinsPageJson, 'PinsPage', 'A part of the pins that match, as a table shows them.', {
   total: 'number of all pins that match, on all pages',
   total_is_exact: '`false`: there are at least `total`',
   next: 'the `cursor` of the next page; `null` on the last page',

@@ -38,13 +38,12 @@ export interface ClientSettings {
 export type Call = Abortable & {
   readonly method?: 'GET' | 'POST' | 'DELETE'
   readonly query?: URLSearchParams
+  /** The pin of a call that ipfs-cluster has too. It names no fault, so status 404 then means that this CID is not pinned. */
   readonly cid?: Cid
   readonly body?: AsyncIterable<Uint8Array>
   /** Content type of the body. */
   readonly type?: string
   readonly headers?: Readonly<Record<string, string>>
-  /** Earlier versions of flotilla do not have this route. */
-  readonly isRecent?: boolean
   /** No timeout for the response headers, which may take hours. */
   readonly isLong?: boolean
   /** No timeout between two lines of the response either. */
@@ -334,7 +333,7 @@ function truncated({ label }: Server, { method = 'GET' }: Call): ClusterError {
   const fault: Fault = method === 'GET' ? { code: 'peer_unreachable', peer: null } : { code: 'outcome_unknown' }
   return new ClusterError(
     fault,
-    `the answer of ${label} may be incomplete: it came without the trailers that mark its end. Connect to the peer without a proxy, or upgrade it`
+    `the answer of ${label} may be incomplete: it came without the trailers that mark its end. Connect to the peer without a proxy`
   )
 }
 
@@ -355,15 +354,18 @@ async function failureOf(reply: HttpReply, server: Server, call: Call): Promise<
     unsent.add(error)
     return error
   }
+  if (reported === undefined && isUnknownRoute(reply.statusCode, failure.message, call)) {
+    const message = `the server at ${server.label} does not know this call: upgrade it, or check whether ipfs-cluster is still running there`
+    return new ClusterError({ code: 'older_peers' }, message)
+  }
+  return new ClusterError(reported ?? faultOfStatus(reply, call.cid), failure.message)
+}
+
+/** Whether an error without a fault header means that the server lacks the route. Both flotilla and ipfs-cluster answer in these ways. */
+function isUnknownRoute(status: number, message: string, { cid, body }: Call): boolean {
+  if (status === 404) return cid === undefined && message === 'not found'
   // A peer limits the body of a route that it does not know, and checks that first.
-  const isUnknownRoute = [404, 405].includes(reply.statusCode) || (reply.statusCode === 413 && call.body !== undefined)
-  if (reported === undefined && isUnknownRoute && call.isRecent)
-    return new ClusterError({ code: 'older_peers' }, `the peer at ${server.label} has a version that does not know this call: upgrade it`)
-  const fault = reported ?? faultOfStatus(reply, call.cid)
-  // That is all that ipfs-cluster says to a route that only flotilla has.
-  if (reported === undefined && fault.code === 'refused' && failure.message === 'not found')
-    return new ClusterError(fault, `not found: the server at ${server.label} does not know this call; is ipfs-cluster still running there?`)
-  return new ClusterError(fault, failure.message)
+  return status === 405 || (status === 413 && body !== undefined)
 }
 
 /** An error page of a reverse proxy, or of another server than a peer. */

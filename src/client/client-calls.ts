@@ -8,14 +8,7 @@
 import type { OfOwner, ReadOptions, UnconfirmedOptions } from '../api/call-options.ts'
 import type { ClusterApi } from '../api/cluster-api.ts'
 import type { PinCall, RequestCall, StatusesOptions, UnpinCall } from '../api/core.ts'
-import {
-  type CallerRights,
-  type CustomerRemoval,
-  callerJson,
-  customerRemovalJson,
-  type MadeToken,
-  type TokenOptions
-} from '../api/customers.ts'
+import { type CallerRights, type CustomerRemoval, callerJson, customerRemovalJson } from '../api/customers.ts'
 import { type Change, type FeedOptions, type FeedPage, pagesFromJson, writeFeedOptions } from '../api/feed.ts'
 import { type AddedFile, type AddOptions, addedFileJson, writeAddOptions } from '../api/json/add.ts'
 import { missingBlockJson, refusedBlocksJson, wantedBlocksJson } from '../api/json/blocks.ts'
@@ -122,25 +115,16 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     await this.#calls.perform(`/peers/${peer}/duty`, { method: 'POST', query, signal })
   }
 
-  override async addToken(name: string, options: TokenOptions & Abortable = {}): Promise<MadeToken> {
-    const { copiesMax, signal } = options
-    const made = await super.addToken(name, options)
-    // COMPAT(0.2.0): such a peer ignores the option. Nobody has seen the secret yet.
-    if (copiesMax === undefined || made.copiesMax === copiesMax) return made
-    await this.removeToken(name, { signal })
-    throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot limit the copies of a token: upgrade it')
-  }
-
   /** The identity and the rights of this client; for a token also its limits and usage. */
   async caller(options: Abortable = {}): Promise<CallerRights> {
-    return this.#calls.document('/caller', { ...options, isRecent: true }, callerJson)
+    return this.#calls.document('/caller', options, callerJson)
   }
 
   override removeCustomer(
     name: string,
     { isTrial, signal }: { isTrial?: boolean | undefined } & Abortable = {}
   ): AsyncIterable<CustomerRemoval> {
-    const call: Call = { method: isTrial ? 'GET' : 'DELETE', isRecent: true, isLong: true, mayPause: true, isLast: isDone, signal }
+    const call: Call = { method: isTrial ? 'GET' : 'DELETE', isLong: true, mayPause: true, isLast: isDone, signal }
     return this.#calls.lines(`/customers/${encodeURIComponent(name)}${isTrial ? '/removal' : ''}`, call, customerRemovalJson)
   }
 
@@ -171,16 +155,16 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     if (version !== undefined) call.query?.set('version', `${version}`)
     if (options.name === '') call.query?.set('name', '')
     if (options.expireAt === null && options.expireInMs === undefined) call.query?.set('expire-at', formatTime(null))
-    return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
+    return this.#calls.document(requestsPath(target, request), call, pinJson)
   }
 
   override async unpin(target: Cid | IpfsPath, options: RequestChoice & Owner & Pick<UnpinCall, 'isAll'> & Abortable = {}): Promise<Pin> {
     refuseLocal(options, ['isRollback'])
     const { request, owner, isAll, version, signal } = options
     const query = queryOf({ version, all: isAll || undefined, owner: owner === undefined ? undefined : checkedName(owner, 'owner') })
-    const call: Call = { method: 'DELETE', query, signal, ...(!isPath(target) && { cid: target }) }
-    if (request === undefined && owner === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
-    return this.#calls.document(requestsPath(target, request), { ...call, isRecent: true }, pinJson)
+    const call: Call = { method: 'DELETE', query, signal }
+    if (request !== undefined || owner !== undefined) return this.#calls.document(requestsPath(target, request), call, pinJson)
+    return this.#calls.document(`/pins${pathOf(target)}`, { ...call, ...(!isPath(target) && { cid: target }) }, pinJson)
   }
 
   override async *changePins(
@@ -191,7 +175,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     const { key, owner, signal } = options
     const path = owner === undefined ? '/pins/changes' : `/owners/${encodeURIComponent(checkedName(owner, 'owner'))}/changes`
     const headers = key === undefined ? {} : { 'idempotency-key': key }
-    yield* this.#calls.send(path, bytesOfChanges(changes), { headers, isRecent: true, isLong: true, signal }, outcomeJson)
+    yield* this.#calls.send(path, bytesOfChanges(changes), { headers, isLong: true, signal }, outcomeJson)
   }
 
   override async requests(cid: Cid, options: ReadOptions = {}): Promise<readonly OwnedRequest[]> {
@@ -203,14 +187,14 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
   async *requestsFor(cids: readonly Cid[], { consistency, signal }: ReadOptions = {}): AsyncIterable<OwnedRequest> {
     for (let at = 0; at < cids.length; at += cidsMax) {
       const query = queryOf({ cids: cids.slice(at, at + cidsMax), consistency })
-      yield* this.#calls.lines('/requests', { query, isRecent: true, signal }, requestJson)
+      yield* this.#calls.lines('/requests', { query, signal }, requestJson)
     }
   }
 
   override async *trash({ consistency, signal, ...filter }: TrashQuery & Owner & ReadOptions = {}): AsyncIterable<TrashedRequest> {
     refuseLocal(filter)
     const json = trashQueryJson.write({ ...filter, namePrefix: filter.namePrefix || undefined, cursor: filter.cursor || undefined })
-    const call = { query: queryOf({ consistency }), isRecent: true, isLong: true, mayPause: true, signal }
+    const call = { query: queryOf({ consistency }), isLong: true, mayPause: true, signal }
     const query = new URLSearchParams(call.query)
     for (const [name, value] of Object.entries(json)) query.set(name.replace('_', '-'), `${value}`)
     // A `GET` can fail over to another peer, but its query cannot express every list.
@@ -241,7 +225,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
       if (value !== undefined && !(name in body.fields) && name !== 'author') throw invalid(`${name} is no option of this call`)
     }
     const json = body.write({ ...options, isAll: hasFilter(options) ? undefined : true })
-    yield* this.#calls.send(path, bytesOfJson(json), { isRecent: true, isLong: true, mayPause: true, signal }, answer)
+    yield* this.#calls.send(path, bytesOfJson(json), { isLong: true, mayPause: true, signal }, answer)
   }
 
   override readBlocks(
@@ -252,7 +236,6 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
       method: 'POST',
       body: bytesOfJson(wantedBlocksJson.write(wanted)),
       query: queryOf({ ahead, unverified: isUnverified }),
-      isRecent: true,
       signal
     }
     return this.#calls.decoded('/blocks/read', call, chunks => decodeBlocks(chunks, missingBlockJson))
@@ -260,12 +243,12 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
 
   override async writeBlocks(blocks: readonly Block[], { peer, signal }: KuboOfPeer = {}): Promise<readonly MissingBlock[]> {
     const body = encodeBlocks(blocks, missingBlockJson)
-    const call: Call = { method: 'POST', body, type: blockStreamType, query: queryOf({ peer }), isRecent: true, signal }
+    const call: Call = { method: 'POST', body, type: blockStreamType, query: queryOf({ peer }), signal }
     return this.#calls.document('/blocks/write', call, refusedBlocksJson)
   }
 
   override async resolve(path: IpfsPath, { signal }: Abortable = {}): Promise<Cid> {
-    return this.#calls.document('/resolve', { query: queryOf({ path }), isRecent: true, signal }, resolvedJson)
+    return this.#calls.document('/resolve', { query: queryOf({ path }), signal }, resolvedJson)
   }
 
   override names({
@@ -273,14 +256,14 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     consistency,
     signal
   }: { readonly withRemoved?: boolean | undefined } & ReadOptions = {}): AsyncIterable<Name> {
-    return this.#calls.lines('/names', { query: queryOf({ removed: withRemoved, consistency }), isRecent: true, signal }, nameJson)
+    return this.#calls.lines('/names', { query: queryOf({ removed: withRemoved, consistency }), signal }, nameJson)
   }
 
   override async name(name: string, { consistency, signal }: ReadOptions = {}): Promise<Name | null> {
     const query = queryOf({ consistency })
     // An empty name is sent too, because without one the peer would list all names.
     query.set('name', name)
-    const call = { query, isRecent: true, isLast: () => true, signal }
+    const call = { query, isLast: () => true, signal }
     let found: Name | null = null
     for await (found of this.#calls.lines('/names', call, nameJson));
     return found
@@ -320,11 +303,11 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     return deploy(this, name, { bytes: sorted.reduce((sum, { content }) => sum + content.size, 0), upload }, options)
   }
 
-  override allocations({ consistency, signal, ...filter }: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
+  override async *allocations({ consistency, signal, ...filter }: PinFilter & ReadOptions = {}): AsyncIterable<Pin> {
+    requireOwnerName(filter.owner)
     const query = writePinFilter(filter)
     if (consistency) query.set('consistency', consistency)
-    const pins = this.#calls.lines('/allocations', { query, signal }, pinJson)
-    return filter.owner === undefined ? pins : ofOwner(pins, filter.owner)
+    yield* this.#calls.lines('/allocations', { query, signal }, pinJson)
   }
 
   override pinPages(options: ReadOptions = {}): AsyncIterable<PinPage> {
@@ -333,14 +316,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
 
   override async findPins({ signal, ...query }: PinQuery & Abortable = {}): Promise<PinsPage> {
     requireOwnerName(query.owner)
-    const call = { query: writePinQuery(query), isRecent: true, signal }
-    const { shortage, isWeakest, cid, owner, ...page } = await this.#calls.document('/pins/page', call, pinsPageJson)
-    if (query.isWeakest && !isWeakest)
-      throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot list the weakest pins: upgrade it')
-    // COMPAT(0.2.0): such a peer ignores these three filters.
-    if (owner !== query.owner) throw ownerIgnored()
-    if ((!query.shortage || shortage === query.shortage) && (!query.cid || cid === query.cid)) return page
-    throw new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by shortage or by CID: upgrade it')
+    return this.#calls.document('/pins/page', { query: writePinQuery(query), signal }, pinsPageJson)
   }
 
   override requested(): ReturnType<ClusterApi['requested']> {
@@ -361,7 +337,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
 
   /** The feed of one peer, until its connection ends. {@link changes} reconnects by itself. */
   override feed({ signal, ...options }: FeedOptions = {}): AsyncIterable<FeedPage> {
-    const call = { query: writeFeedOptions(options), isRecent: true, isLast: () => true, signal }
+    const call = { query: writeFeedOptions(options), isLast: () => true, signal }
     return pagesFromJson(this.#calls.lines('/changes', call, { read: line => line }))
   }
 
@@ -385,7 +361,6 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
 
   /** As {@link importPins}, from the bytes of an export. The peer alone parses them. */
   importBytes(bytes: AsyncIterable<Uint8Array>, { signal, ...options }: ImportOptions & Abortable = {}): AsyncIterable<ImportProgress> {
-    // A separate route, because a peer of an earlier version would ignore an option and import the pins.
     const path = options.isTrial ? '/state/import/trial' : '/state/import'
     return this.#calls.send(path, bytes, { query: writeImportOptions(options), isLast: isDone, signal }, importProgressJson)
   }
@@ -480,20 +455,7 @@ function relativePathOf(file: File): string {
   return webkitRelativePath || file.name
 }
 
-/** COMPAT(0.2.0): such a peer ignores the owner and lists all pins, none of which says what has matched. */
-async function* ofOwner(pins: AsyncIterable<Pin>, owner: string): AsyncGenerator<Pin, void, undefined> {
-  requireOwnerName(owner)
-  for await (const pin of pins) {
-    if (pin.matched === undefined) throw ownerIgnored()
-    yield pin
-  }
-}
-
 /** An empty name mostly comes from an unset variable, and would select all pins. */
 function requireOwnerName(owner: string | undefined): void {
   if (owner === '') throw invalid('the owner is empty: expected the name of a token with a prefix')
-}
-
-function ownerIgnored(): ClusterError {
-  return new ClusterError({ code: 'older_peers' }, 'the peer has a version that cannot choose pins by owner: upgrade it')
 }

@@ -65,7 +65,6 @@ function requestOf(declared: Regular, given: readonly unknown[]): { readonly pat
   const call: Call = {
     method,
     ...content,
-    isRecent: true,
     ...hints,
     ...(needsPin && { cid: given[0] as Cid }),
     ...(endsWithDone && { isLast: isDone }),

@@ -54,12 +54,11 @@ export async function baseOf(calls: HttpCalls, name: Name | null, { onFallback, 
   if (!name || !version) return undefined
   const query = new URLSearchParams({ name: name.label, version: `${version.number}` })
   try {
-    const files = await Array.fromAsync(calls.lines('/names/files', { query, isRecent: true, signal }, versionFileJson))
+    const files = await Array.fromAsync(calls.lines('/names/files', { query, signal }, versionFileJson))
     return { number: version.number, files, blocks: new Set(files.flatMap(({ blocks }) => blocks)) }
   } catch (error) {
     if (signal?.aborted || !(error instanceof ClusterError)) throw error
-    // COMPAT(0.3.0): such a peer lacks the route.
-    onFallback?.(error.fault.code === 'older_peers' ? 'the peer is too old to compare versions' : error.message)
+    onFallback?.(error.message)
     return undefined
   }
 }

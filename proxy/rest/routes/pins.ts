@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { recordsAgeHeader } from '../../../src/api/json/fault.ts'
 import { pinJson, pinStatusJson, pinToJson, resolvedJson } from '../../../src/api/json/pins.ts'
 import { pinStatusLine } from '../../../src/api/json/status-line.ts'
-import { pinsPageJson } from '../../../src/api/search.ts'
+import { sentPinsPageJson } from '../../../src/api/search.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { isPath, parseCid } from '../../../src/text/codec.ts'
 import { parseTarget } from '../../../src/text/ipfs-path.ts'
@@ -126,12 +126,12 @@ export const pinRoutes: readonly RestRoute[] = [
     summary: 'shows a page of the pins, with search, total, sizes and the status of each copy',
     query: pinQuery,
     errors: unknownOwner,
-    answers: pinsPageJson,
+    answers: sentPinsPageJson,
     async answer({ api, options, signal, reader }) {
       const { weakest, ...filters } = options
       const query = { ...filters, ...(weakest && { isWeakest: true }) }
       const { shortage, isWeakest, cid, owner } = query
-      return pinsPageJson.write({ ...(await api.findPins({ ...query, signal, reader })), shortage, isWeakest, cid, owner })
+      return sentPinsPageJson.write({ ...(await api.findPins({ ...query, signal, reader })), shortage, isWeakest, cid, owner })
     }
   }),
   route({

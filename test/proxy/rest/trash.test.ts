@@ -157,7 +157,7 @@ test('callers without a login are a filter of their own, and long lists fit', as
   assert.deepEqual(await cidsOf(), [removed, removed])
 })
 
-test('a peer without these routes is reported as an older one', async () => {
+test('a server without these routes is not taken to say that the CID is not pinned', async () => {
   await using server = createServer((request, response) => {
     request.resume().on('end', () => response.writeHead(404).end('{"code":404,"message":"not found"}'))
   }).listen(0, '127.0.0.1')

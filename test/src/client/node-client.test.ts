@@ -319,21 +319,13 @@ test('a route that ipfs-cluster lacks is distinguished from a missing pin', asyn
   await using client = new FlotillaClient({ address: server.url })
   await assert.rejects(Array.fromAsync(client.follow(testCid(1))), error => isFault(error, 'older_peers'))
   await assert.rejects(client.allocation(testCid(1)), error => isFault(error, 'not_pinned'))
-  await assert.rejects(client.overview(), { code: 'refused', message: /does not know this call; is ipfs-cluster still running there/ })
+  await assert.rejects(client.overview(), { code: 'older_peers', message: /does not know this call: upgrade it, or check whether ipfs-cluster/ })
 })
 
-test('the pins of all are not taken for those of an owner, if the peer ignores that filter', async () => {
-  await using server = await serve((request, response) => {
-    if (!request.url?.startsWith('/allocations')) return void response.writeHead(200).end('{"pins":[],"total":9,"next":null}')
-    response.writeHead(200, { Trailer: 'X-Stream-Error' }).write(`{"cid":"${cid}"}\n`)
-    response.addTrailers({ 'X-Stream-Error': '' })
-    response.end()
-  })
-  await using client = new FlotillaClient({ address: server.url })
-  assert.deepEqual([(await collect(client.allocations())).length, (await client.findPins()).total], [1, 9])
-  await assert.rejects(collect(client.allocations({ owner: 'ann' })), error => isFault(error, 'older_peers'))
-  await assert.rejects(client.findPins({ owner: 'ann' }), error => isFault(error, 'older_peers'))
+test('an empty owner is refused, because it would select all pins', async () => {
+  await using client = new FlotillaClient({ address: 'http://127.0.0.1:1' })
   await assert.rejects(collect(client.allocations({ owner: '' })), /the owner is empty/)
+  await assert.rejects(client.findPins({ owner: '' }), /the owner is empty/)
 })
 
 test('errors of a Go peer are recognised by their status; several trailer values are all reported', async () => {

@@ -145,6 +145,6 @@ test('a peer without the routes for names gets no upload', async () => {
     '--host',
     `127.0.0.1:${(old.address() as AddressInfo).port}`
   ])
-  assert.match(err, /^flotilla: the peer at \S+ has a version that does not know this call: upgrade it\n$/)
+  assert.match(err, /^flotilla: the server at \S+ does not know this call: upgrade it, .*\n$/)
   assert.deepEqual([code, asked.includes('/add')], [1, false])
 })
