@@ -1,6 +1,6 @@
 /** Reads the agreed state for a backup: confirmed by a majority if there is one, and else as the answering peer has stored it. */
 import type { ReadOptions, UnconfirmedOptions } from '../../src/api/call-options.ts'
-import { isFault, messageOf, refused } from '../../src/errors.ts'
+import { isFault, messageOf } from '../../src/errors.ts'
 import type { Repository } from './repository/repository.ts'
 
 /** An election, or the restart of a peer or of etcd, ends within this time, and must not make a nightly snapshot incomplete. */
@@ -35,11 +35,7 @@ export class ClusterReads {
         else await clock.sleep(retryMs, { signal })
       }
     }
-    return call({ allowsUnconfirmed: true }).catch(error => {
-      // COMPAT(0.6.0): its peers refuse the option.
-      if (!isFault(error, 'invalid')) throw error
-      throw refused(`a backup without a majority needs a peer that is newer than 0.6.0: ${error.message}`)
-    })
+    return call({ allowsUnconfirmed: true })
   }
 }
 

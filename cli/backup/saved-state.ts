@@ -32,7 +32,7 @@ import { type PassphraseOptions, readPassphrase } from './passphrase.ts'
 import type { Manifest } from './repository/documents.ts'
 import { type Keys, openKeys, sealKeys } from './sealed-keys.ts'
 
-/** A state with rows has a later format, because 0.3.0 would restore it without them, and say nothing. */
+/** STORED(0.3.0): its backups have format 1. A state with rows has format 2, so that a release which would drop them refuses it. */
 const versions = { withoutRows: 1, withRows: 2 }
 type Noun = SavedKind | 'row'
 const nouns: Readonly<Record<Noun, string>> = {
@@ -76,7 +76,7 @@ export async function fetchState(
   try {
     pages = await Array.fromAsync(api.saveState({ prefix, withKeys: passphrase !== undefined, allowsUnconfirmed, signal }))
   } catch (error) {
-    if (!isFault(error, 'older_peers') && !(isFault(error, 'unauthorized') && error.fault.isKnown)) throw error
+    if (!isFault(error, 'unauthorized') || !error.fault.isKnown) throw error
     return withoutState([`Tokens, names, published pinsets and deny rules are not saved: ${error.message}.`])
   }
   const [first, ...others] = pages
@@ -277,15 +277,10 @@ async function send(
 ): Promise<RestoredItem[]> {
   const { isTrial, bringBackRemoved: withRemoved, signal } = options
   const items: RestoredItem[] = []
-  try {
-    for (const { done, ...page } of savedPages(state)) {
-      // Once a kind is complete, the next restore would take a postponed item for one that was removed.
-      const completes = done && !options.isUnfinished && !items.some(isPostponed) ? [kind] : []
-      items.push(...(await api.restoreState(page, { isTrial, withRemoved, completes, signal })))
-    }
-  } catch (error) {
-    // Pins and content alone can be restored before every member has reported the capability `backups`.
-    if (!isFault(error, 'older_peers') || !savedPages(state).next().value?.done) throw error
+  for (const { done, ...page } of savedPages(state)) {
+    // Once a kind is complete, the next restore would take a postponed item for one that was removed.
+    const completes = done && !options.isUnfinished && !items.some(isPostponed) ? [kind] : []
+    items.push(...(await api.restoreState(page, { isTrial, withRemoved, completes, signal })))
   }
   return items
 }
@@ -358,14 +353,10 @@ async function sendNames(
 async function sendRows(api: Restorer, state: SavedState, options: OpenStateOptions & Abortable): Promise<readonly RestoredItem[]> {
   const { rows } = state
   if (rows === undefined || rows.length === 0) return []
-  const items = await send(api, { ...emptied(state), rows }, 'list', { ...options, isUnfinished: true })
-  // COMPAT(0.3.0): a peer of that version ignores rows.
-  const answered = new Map(items.map(item => [item.name, item]))
-  const detail = 'was left out, because the peer has an older version: upgrade the cluster'
-  return rows.map(itemOfRow).map(item => answered.get(item.name) ?? { ...item, status: 'conflict', detail })
+  return send(api, { ...emptied(state), rows }, 'list', { ...options, isUnfinished: true })
 }
 
-/** A damaged row or an older member must not keep the pins from being restored. The second attempt reports the error. */
+/** A damaged row, or a member that lacks its table, must not keep the pins from being restored. The second attempt reports the error. */
 function leaveRowsForLater(error: unknown): readonly RestoredItem[] {
   if (isFault(error, 'invalid') || isFault(error, 'older_peers')) return []
   throw error

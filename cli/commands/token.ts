@@ -264,7 +264,7 @@ function undoOf({ prefix, since, until }: CustomerRemoval): string {
 function showCaller(caller: CallerRights, { json }: CommonOptions): void {
   if (json) printJson(callerJson.write(caller))
   else if (caller.expireAt !== undefined) printLines(describeToken(caller))
-  else throw invalid('you use no token, or the peer has a version that does not report it: give a name from "flotilla token ls"')
+  else throw invalid('you use no token: give a name from "flotilla token ls"')
 }
 
 function describeToken(token: CallerRights & Partial<ListedToken>): readonly string[] {

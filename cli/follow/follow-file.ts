@@ -44,7 +44,7 @@ export interface WrittenStatus {
   readonly writtenAt: number
   readonly kuboError: string
   readonly kuboMaxBytes: number | null
-  /** What the version of Kubo lacks; empty if nothing. Absent in the status of version 0.2.0. */
+  /** What the version of Kubo lacks; empty if nothing. STORED(0.2.0): its status file lacks this field. */
   readonly kuboWarning?: string
   readonly lists: readonly FollowStatus[]
 }

@@ -72,7 +72,7 @@ function described(
 
 /** The pins of the list that are neither held nor being fetched, with a row for each reason. */
 function notHeld({ notHeld, listPins, pins, missing }: FollowStatus): readonly Row[] {
-  // The follower has not counted them yet, or is of an earlier version.
+  // The follower has not counted them yet.
   if (notHeld === undefined) return listPins > pins + missing ? [['not held', `at least ${counted(listPins - pins - missing, 'pin')}`]] : []
   return Object.entries(reasons).flatMap(([reason, words]): readonly Row[] => {
     const amount = notHeld[reason as NotHeldReason] // a key of `reasons`

@@ -295,7 +295,7 @@ class Filler {
       if (sink.hasUnreplaced) await run()
     } catch (error) {
       signal.throwIfAborted()
-      if (error !== failure || !(error instanceof ClusterError) || ['unauthorized', 'older_peers'].includes(error.code)) throw error
+      if (error !== failure || !(error instanceof ClusterError) || error.code === 'unauthorized') throw error
       this.#failed.set(id, `${name}: ${messageOf(error)}`)
     }
   }

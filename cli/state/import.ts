@@ -124,34 +124,11 @@ export const importCommand = command({
       return requireAllPages(source.notes)
     }
     await using client = connect(options)
-    const possible = await possibleAt(client, asked, source.notes).catch(error => Promise.reject(withAdvice(error, 0, options)))
-    let { pins: unchanged } = source.notes
-    if (rescue !== undefined && !options.dryRun) await rescue.run(client, source, { ...possible, json: options.json })
-    else {
-      const steps = source.bytes ? client.importBytes(source.bytes, possible) : client.importPins(source.pins, possible)
-      unchanged = (await showProgress(steps, source, options)).unchanged
-    }
-    if (possible === asked || unchanged === 0) return requireAllPages(source.notes)
-    noteLine('existing pins were left as they are, because this peer cannot change only some of their fields: upgrade it, and import again')
-    throw new Failed(undefined, { exitCode: incompleteExitCode })
+    if (rescue !== undefined && !options.dryRun) await rescue.run(client, source, { ...asked, json: options.json })
+    else await showProgress(source.bytes ? client.importBytes(source.bytes, asked) : client.importPins(source.pins, asked), source, options)
+    return requireAllPages(source.notes)
   }
 })
-
-/**
- * COMPAT(0.7.0): such a peer resets the fields that a line leaves out, so it only gets to add pins. It is known by refusing `setsFactors`.
- * @returns `asked` itself if the peer can do that
- */
-async function possibleAt(client: FlotillaClient, asked: ImportOptions, { isPartial }: SourceNotes): Promise<ImportOptions> {
-  if (asked.existing === 'keep' ? !asked.setsFactors : !isPartial) return asked
-  const probe: ImportOptions = { existing: 'keep', setsFactors: true, replicationMin: -1, replicationMax: -1, isTrial: true }
-  try {
-    await Array.fromAsync(client.importPins(Readable.from([]), probe))
-    return asked
-  } catch (error) {
-    if (!isFault(error, 'invalid')) throw error
-    return { ...asked, existing: 'keep', setsFactors: false }
-  }
-}
 
 function importOptionsOf({ keepExisting, replaceAll, replicationMin, replicationMax, dryRun = false }: ImportCall): ImportOptions {
   if (keepExisting && replaceAll) throw invalid('--keep-existing and --replace-all exclude each other: give one of them')

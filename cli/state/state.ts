@@ -71,7 +71,6 @@ const exportCommand = command({
 /** What a restore from this export would not bring back. The export is already written, so these calls may fail without an error. */
 async function lackingInExport(client: FlotillaClient): Promise<string | undefined> {
   const caller = await client.caller().catch(() => undefined)
-  // Earlier versions have neither this route nor tokens.
   if (caller === undefined) return undefined
   if (caller.prefix !== '')
     return `the export has only pins whose names begin with ${caller.prefix}: for a backup, use a token without a prefix`

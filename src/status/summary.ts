@@ -100,8 +100,7 @@ function problemSummary(overview: Overview): string {
   const offline = overview.peers.filter(({ role }) => role === 'unreachable')
   if (offline.length > 0) return `${namesAre(offline)} unreachable`
   if (overview.leader === null) return 'The cluster has no majority'
-  // Older peers send only the texts of problems.
-  const problems = overview.problemDetails?.length ? needingAction(overview) : overview.problems
+  const problems = needingAction(overview)
   return problems.length === 0 ? '' : plural(problems.length, 'problem needs attention', 'problems need attention')
 }
 

@@ -10,7 +10,7 @@ import { Failed, noteLine } from '../../output.ts'
 export type Outcome = Pick<BackupReport, 'failure' | 'damagedSnapshots' | 'heldSnapshots'>
 type Options = Pick<CommonOptions, 'host'> & { readonly target: string }
 
-/** COMPAT(0.3.0): its peers ignore a limited report. They would take any other for a backup. */
+/** These commands make no backup, so their reports say that no pin was saved. */
 const noBackup = { scope: 'limited', isComplete: false, pins: 0, missingPins: 0 } as const
 
 export class Reporter {

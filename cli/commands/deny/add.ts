@@ -155,10 +155,7 @@ function describeFindings(findings: readonly Finding[], { isListed }: { readonly
 function describeRest(findings: readonly Finding[]): readonly string[] {
   const hasRest = (finding: Finding) => !isComplete(finding) || finding.pins.some(({ cid }) => blockKey(cid) !== blockKey(finding.cid))
   if (!findings.some(hasRest)) return []
-  const holdMs = findings[0]?.holdMs
-  // COMPAT(0.3.0): its peers do not say how long.
-  if (holdMs === undefined)
-    return ['A peer of version 0.3.0 does not keep the OTHER FILES of these pins: upgrade all peers first to be sure of them.']
+  const holdMs = findings[0]?.holdMs ?? 0
   if (holdMs === 0)
     return ['The OTHER FILES of these pins go with the next garbage collection. To keep them in the trash, set flotilla.unpin_delay first.']
   return [

@@ -36,10 +36,8 @@ export class Screen {
   }
 
   addProblems(): void {
-    const { problems, problemDetails = [] } = this.#overview
     const entries = entriesOf(this.#overview)
-    // Older peers send only the texts.
-    this.#addList('Problems', '!', 'red', problemDetails.length === 0 ? problems : entries.filter(needsAction).map(textOf))
+    this.#addList('Problems', '!', 'red', entries.filter(needsAction).map(textOf))
     this.#addList('Problems that the cluster is working on', '~', 'yellow', entries.filter(entry => !needsAction(entry)).map(textOf))
   }
 

@@ -54,7 +54,7 @@ export function undoLines(names: readonly Name[]): readonly string[] {
   return [...(labels.length > 0 ? [restore] : []), ...names.filter(name => !name.isRestorable).flatMap(recreationLines)]
 }
 
-/** The cluster remembers no tracked name. COMPAT(0.3.0): a cluster with such a member remembers no name at all. */
+/** The commands that create a name again. They are needed for a tracked name, which the cluster cannot restore. */
 function recreationLines(name: Name): readonly string[] {
   const { label, tracking, domains, keep } = name
   const version = currentVersion(name)

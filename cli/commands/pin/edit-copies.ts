@@ -102,10 +102,7 @@ function progressText(done: number, count: number, elapsedMs: number): string {
 }
 
 function withWayOn(error: unknown, { done, count }: { readonly done: number; readonly count: number }): unknown {
-  if (!(error instanceof ClusterError)) return error
-  if (isFault(error, 'older_peers'))
-    return new ClusterError(error.fault, `${error.message}, or call an upgraded peer with --host`, { cause: error })
-  if (done === 0) return error
+  if (!(error instanceof ClusterError) || done === 0) return error
   const way = 'solve the problem and run it again'
   return new ClusterError(error.fault, `${error.message} (after at least ${done} of ${count}: ${way})`, { cause: error })
 }

@@ -36,7 +36,7 @@ export const pinRemoveCommand = command({
       .option('all', { type: 'boolean', describe: 'Also remove the requests of customers, names and the pinning service' })
       .conflicts('owner', 'request')
       .conflicts('all', ['owner', 'request'])
-      // COMPAT(0.8.0): it asked before it removed the requests of others.
+      // COMPAT(0.8.0): scripts pass this flag, because that release asked before it removed the requests of others.
       .option('yes', { ...yesOption, hidden: true })
       .example('$0 pin rm --owner alice bafybei…', 'the CID stays pinned if others want it')
       .example('$0 pin ls --name-prefix b/ --json | $0 pin rm -', 'removes only the listed requests')
@@ -123,13 +123,10 @@ class RemovedPins {
   /** The command has time limits: without them, it would also restore what others have removed earlier or later. */
   async undoLines(client: FlotillaClient): Promise<readonly string[]> {
     if (this.#cids.size === 0) return []
-    const notKept = [
-      'The trash has not kept this, because a peer has a version without it. To undo it, pin again before Kubo collects garbage.'
-    ]
     try {
       const cids = [...this.#cids]
       const first = (await Array.fromAsync(client.trash({ cids, limit: this.#requests }))).at(-1)
-      if (first === undefined) return notKept
+      if (first === undefined) return ['The trash does not have this. To undo it, pin again before Kubo collects garbage.']
       const { removedAt: since, removedBy } = first
       const one = cids.length === 1 ? cids : undefined
       const [last = first] = await Array.fromAsync(client.trash({ cids: one, removedBy: removedBy.name, since, limit: 1 }))
@@ -143,7 +140,7 @@ class RemovedPins {
       return [`To undo it: flotilla trash restore ${selection.join(' ')}`, fateOfContent(first)]
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
-      return isFault(error, 'older_peers') ? notKept : ['To undo it, see "flotilla trash ls" and "flotilla trash restore".']
+      return ['To undo it, see "flotilla trash ls" and "flotilla trash restore".']
     }
   }
 }

@@ -22,20 +22,19 @@ const undoToastMs = 12_000
 let lastUndo: (() => void) | undefined
 
 interface ToastOptions {
-  readonly undoLabel?: string
   /** Bad news stays until it is closed or replaced. */
   readonly isLasting?: boolean
 }
 
 /** Shows a message for a few seconds. @param undo adds an Undo button, which Ctrl+Z also triggers until the next message */
-export function toast(text: string, undo?: () => void, { undoLabel = 'Undo', isLasting = false }: ToastOptions = {}): void {
+export function toast(text: string, undo?: () => void, { isLasting = false }: ToastOptions = {}): void {
   const end = () => line.remove()
   const onUndo = () => {
     end()
     lastUndo = undefined
     undo?.()
   }
-  const line: HTMLElement = h('p', h('bdi', sanitize(text, 800)), undo && button(undoLabel, onUndo), button('Close', end))
+  const line: HTMLElement = h('p', h('bdi', sanitize(text, 800)), undo && button('Undo', onUndo), button('Close', end))
   lastUndo = undo && onUndo
   document.getElementById('toasts')?.replaceChildren(line)
   if (!isLasting) setTimeout(end, undo ? undoToastMs : toastMs)

@@ -11,13 +11,10 @@ export async function invite(): Promise<void> {
   let invitation: MadeInvitation | undefined
   if (!(await tryChange(async () => (invitation = await live.client.invite({ withLine: true })))) || invitation === undefined) return
   const { line, expireAt } = invitation
-  const joinCommand = line === undefined ? 'flotilla peers add | ssh new-machine flotilla init --join -' : 'flotilla init --join -'
   const validity = `It admits one peer until ${formatDateTime(expireAt)}.`
   openDialog('Invite a peer', box => [
-    line === undefined
-      ? h('p.muted', 'This peer has an older version. On its machine, run this:')
-      : h('p.muted', 'On the new machine, with Kubo and flotilla installed, run this:'),
-    codeBlock(joinCommand),
+    h('p.muted', 'On the new machine, with Kubo and flotilla installed, run this:'),
+    codeBlock('flotilla init --join -'),
     line !== undefined && [
       h(
         'p.muted',

@@ -17,7 +17,7 @@ export function spaceOf(member: Member): { readonly used: number; readonly free:
   return isDown(member) ? { used, free: null, max: null } : { used, free: freeBytes, max: totalBytes }
 }
 
-/** Such as `128 MB` and `used of 500 MB`. An older version reports only its free space. */
+/** Returns a label such as `128 MB` and `used of 500 MB`, or the free space if the total is unknown. */
 export function spaceLabel(member: Member): readonly [amount: string, caption: string] | undefined {
   const { used, free, max } = spaceOf(member)
   if (max && member.scarceResource === 'inodes') return [`${Math.round((100 * used) / max)} %`, 'of inodes used']

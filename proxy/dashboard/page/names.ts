@@ -85,7 +85,6 @@ export function ownSites(): Required<Pick<Page, 'draw' | 'end'>> {
 function polledNames(label: string | null, onRead: (names: readonly Name[] | undefined) => void): Polled<readonly Name[]> {
   let dueMs = 0
   return polled<readonly Name[]>({
-    feature: 'names',
     intervalMs: pollMs,
     isDue: () => Date.now() >= dueMs,
     async read() {

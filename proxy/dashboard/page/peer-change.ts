@@ -158,7 +158,6 @@ function moves(member: Member, plan: readonly PlannedPeer[] | undefined, isRemov
       ),
     everywhere > 0 &&
       h('p', `${plural(everywhere, 'pin is', 'pins are')} on every peer, and so will ${isRemoval ? 'have one copy fewer' : 'stay here'}.`),
-    staying === undefined && h('p', 'Pins that no other peer can take do not move. This peer has a version that does not count them.'),
     isDown(member) && losses > 0 && h('p.alarm', 'Its copies cannot be read now, so a pin that no other peer has cannot be copied.'),
     refuses,
     spaceAfter(member, plan, { losses, left: isRemoval ? null : staying && stuck + everywhere })

@@ -1,5 +1,5 @@
 /** Keeps the data of a page current. Of readings that overlap only the latest counts, so an old answer never replaces a newer one. */
-import { isFault, messageOf } from '../../../src/errors.ts'
+import { messageOf } from '../../../src/errors.ts'
 import { sanitize } from '../../../src/status/format.ts'
 import { asSentence } from './components.ts'
 import { live } from './live.ts'
@@ -8,8 +8,6 @@ import { poll } from './page.ts'
 type Read<Value> = (signal: AbortSignal) => Promise<Value>
 
 interface PolledOptions<Value> {
-  /** Completes "This peer has a version without …". */
-  readonly feature: string
   readonly intervalMs: number
   /** Whether to read at this interval. */
   readonly isDue: () => boolean
@@ -26,7 +24,7 @@ export interface Polled<Value> {
   end(): void
 }
 
-export function polled<Value>({ feature, intervalMs, isDue, read: usualRead, onRead }: PolledOptions<Value>): Polled<Value> {
+export function polled<Value>({ intervalMs, isDue, read: usualRead, onRead }: PolledOptions<Value>): Polled<Value> {
   let failure = ''
   let reading: AbortController | undefined
   const refresh = async (read: Read<Value> = usualRead): Promise<void> => {
@@ -35,7 +33,7 @@ export function polled<Value>({ feature, intervalMs, isDue, read: usualRead, onR
     const { signal } = reading
     const outcome = await read(signal).then(
       value => ({ value, failure: '' }),
-      error => ({ value: undefined, failure: sentenceFor(error, feature) })
+      error => ({ value: undefined, failure: asSentence(sanitize(messageOf(error), 600)) })
     )
     if (signal.aborted) return
     failure = outcome.failure
@@ -53,9 +51,4 @@ export function polled<Value>({ feature, intervalMs, isDue, read: usualRead, onR
       reading?.abort(new Error('another page is open'))
     }
   }
-}
-
-function sentenceFor(error: unknown, feature: string): string {
-  if (isFault(error, 'older_peers')) return `This peer has a version without ${feature}. Upgrade it.`
-  return asSentence(sanitize(messageOf(error), 600))
 }

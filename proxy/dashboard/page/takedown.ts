@@ -20,7 +20,6 @@ export function takedownPage(): Page {
   let [readMs, changedMs] = [0, 0]
   const isRecent = () => Date.now() - changedMs < recentMs && rules?.some(({ state }) => state !== 'removed')
   const source = polled<readonly ListedDenyRule[]>({
-    feature: 'deny rules',
     intervalMs: quickPollMs,
     isDue: () => isRecent() || Date.now() - readMs >= pollMs,
     async read() {

@@ -49,7 +49,6 @@ export class TrashPage implements Page {
     // A filter may read the whole trash, and rows must not move while they are being selected.
     const isDue = () => this.#rows === undefined || (params.size === 0 && this.#cursors.length === 0 && this.#selected.size === 0)
     this.#source = polled({
-      feature: 'a trash',
       intervalMs: pollMs,
       isDue: () => typeof this.#filter !== 'string' && isDue(),
       read: signal => this.#rowsAt(this.#cursors, signal),

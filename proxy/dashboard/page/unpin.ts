@@ -71,22 +71,16 @@ interface Offer {
 
 async function offerUndo(removed: readonly Pin[], { text, isLasting, onDone }: Offer): Promise<void> {
   const requests = removed.flatMap(requestsIn)
-  let entries: readonly string[] = []
+  let entries: readonly string[]
   try {
     entries = await entriesOf(requests)
   } catch (error) {
     const reason = asSentence(messageOf(error))
-    if (!isFault(error, 'older_peers'))
-      return toast(`${text} Undo needs the trash, which cannot be read: ${reason}`, undefined, { isLasting: true })
+    return toast(`${text} Undo needs the trash, which cannot be read: ${reason}`, undefined, { isLasting: true })
   }
   if (entries.length === requests.length) return toast(text, () => void undo(entries).then(onDone), { isLasting })
-  const missing =
-    entries.length === 0 ? 'The trash did not take it' : `The trash has only ${entries.length} of the ${requests.length} requests`
-  const why = `${text} ${missing}, as happens while a peer has an older version.`
-  // A new pin has another time and author, so it is not called Undo. It cannot bring back the requests of other owners at all.
-  if (removed.some(hasRequests)) return toast(`${why} This cannot be undone.`, undefined, { isLasting: true })
-  const pinAgain = () => void tryChange(() => forEachPin(removed, pin => live.client.pin(pin.cid, optionsOf(pin)))).then(onDone)
-  toast(why, pinAgain, { undoLabel: 'Pin again', isLasting: true })
+  // Somebody has emptied the trash, or has restored from it, since the removal.
+  toast(`${text} The trash has ${entries.length} of ${plural(requests.length, 'request')}, so there is no Undo.`, undefined, { isLasting: true })
 }
 
 /**

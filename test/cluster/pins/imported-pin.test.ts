@@ -123,19 +123,3 @@ test("a line changes the request of its name's owner, and no other", async () =>
   ])
 })
 
-test('a peer of 0.7.0, which would reset the other fields, only gets to add pins, and the exit code says so', async () => {
-  await using world = await open()
-  await world.arrange()
-  await using old = createServer((call, answer) => {
-    if (call.url?.includes('existing=factors')) return void answer.writeHead(400).end('{"code":400,"message":"parameter existing invalid"}')
-    const { method, headers } = call
-    call.pipe(request(`${world.server.url}${call.url}`, { method, headers }, reply => reply.pipe(answer.writeHead(200, reply.headers))))
-  }).listen(0, '127.0.0.1')
-  await once(old, 'listening')
-  const host = ['--host', `http://127.0.0.1:${(old.address() as AddressInfo).port}`]
-  assert.equal((await world.run(JSON.stringify({ cid: other, name: 'new' }), ...host)).code, 0)
-  const { code, err } = await world.run(JSON.stringify({ cid, name: 'after' }), ...host)
-  assert.deepEqual([code, await world.options()], [3, before])
-  assert.match(err, /existing pins were left as they are.*upgrade it/)
-  old.closeAllConnections()
-})

@@ -43,7 +43,7 @@ export interface FollowStatus {
   /** The earliest time at which more pins are chosen. That also needs a reply from the publisher. */
   readonly choosesAt: number
   readonly problems: readonly string[]
-  /** Pins of the list that were not chosen. Like the next two, absent until a list has been read, and in the status of version 0.2.0. */
+  /** Pins of the list that were not chosen. This field and the next two are absent until a list has been read. */
   readonly notHeld?: NotHeld | undefined
   readonly delisted?: Delisted | undefined
   readonly exceptions?: readonly ExceptionStatus[] | undefined

@@ -210,8 +210,6 @@ test('bad input changes nothing, and each error has the way on', async () => {
     new ClusterError({ code: 'no_leader', voters: 3, reached: 1 }, 'there is no leader')
   )
   assert.match((await run('pin', 'edit', '--all', ...two)).err, /no leader \(after at least 1 of 2: solve the problem and run it again\)/)
-  cluster.setReplication = failingStream(new ClusterError({ code: 'older_peers' }, 'upgrade it'))
-  assert.match((await run('pin', 'edit', '--all', ...two)).err, /upgrade it, or call an upgraded peer with --host/)
 })
 
 test('the warning about silent members leaves out a Kubo that passes its heartbeat', async () => {
