@@ -190,7 +190,7 @@ export interface PinProgress {
   readonly done: boolean
   /** A majority has a pin that is on every peer, which is enough. The others are awaited only for a few seconds. */
   readonly hasMajority?: boolean | undefined
-  /** Progress of each holder; absent if the peer has a version that does not report it. */
+  /** The progress of each holder. */
   readonly copies?: readonly CopyProgress[] | undefined
 }
 
@@ -281,7 +281,7 @@ export interface ActivitySlot {
 
 /** A decision or an observation of a peer, with its reason. */
 export interface ClusterEvent {
-  /** The same whichever peer is asked. Absent if that peer has a version that does not report it. */
+  /** The id is the same whichever peer is asked. */
   readonly id?: string
   readonly peer: PeerId
   readonly peerName: string
@@ -331,7 +331,7 @@ export interface PeerInfo {
   readonly rpcProtocolVersion: string
   readonly error: string
   readonly ipfs: KuboIdentity
-  /** Absent if the peer was not reached, or has a version that does not report it. */
+  /** Absent if the peer was not reached. */
   readonly links?: PeerLinks
   /** Absent like `links`, and until the ports are open. */
   readonly services?: PeerServices
@@ -374,7 +374,7 @@ export interface ListedInvitation {
 /** A new invitation with its token, which only its creator receives. A new peer also needs the secret of the cluster. */
 export interface MadeInvitation extends ListedInvitation {
   readonly token: Secret<Uint8Array>
-  /** Everything that a new peer needs, in one line. Present only with `withLine`, and if the peer's version supports it. */
+  /** Everything that a new peer needs, in one line. Present only with `withLine`. */
   readonly line?: Secret<string>
 }
 
@@ -386,7 +386,6 @@ export interface PeerHealth {
   readonly name: string
   readonly role: Role
   readonly isVoter: boolean
-  /** Absent if the peer has a version that does not report it. */
   readonly duty?: MachineDuty
   /** Location for placement, such as `region` and `zone`. Absent if the peer does not report it. */
   readonly tags?: Readonly<Record<string, string>>
@@ -475,7 +474,7 @@ export interface Overview {
   readonly term: number
   readonly voters: number
   readonly votersReached: number
-  /** How many more voters may fail at once, and pins can still be changed. Absent with etcd, without a majority, and from 0.5.0. */
+  /** How many more voters may fail at once, and pins can still be changed. Absent with etcd, and without a majority. */
   readonly spareVoters?: number
   readonly peers: readonly PeerHealth[]
   /** Number of agreed pins. */
@@ -484,7 +483,7 @@ export interface Overview {
   readonly copies: Readonly<Partial<Record<Status, number>>>
   /** Problems with their reasons as sentences, the worst first. Empty if the cluster is healthy. */
   readonly problems: readonly string[]
-  /** The same problems as data, in the same order. Absent if the peer has a version that does not report them. */
+  /** The same problems as data, in the same order. */
   readonly problemDetails?: readonly Problem[]
   /** Information that is not a problem, as sentences. Absent if there is none. */
   readonly notes?: readonly string[]
@@ -492,13 +491,13 @@ export interface Overview {
   readonly moves?: Transfer
   /** Absent while copies are being counted, if no pin has arrived, and for a token with a prefix. */
   readonly tolerance?: FaultTolerance
-  /** Absent if the space of no member is known, for a token with a prefix, and from 0.6.0. */
+  /** Absent if the space of no member is known, and for a token with a prefix. */
   readonly capacity?: Capacity
   /** Absent if nothing is held, and for a token with a prefix. */
   readonly held?: HeldSpace
   /** Absent if there are none, and for a token with a prefix. */
   readonly gcPauses?: readonly GcPause[]
-  /** Absent for a token with a prefix, and if the peer has a version that does not report it. */
+  /** Absent for a token with a prefix. */
   readonly backup?: BackupStatus
   /** Only while a balance is running. Absent for a token with a prefix. */
   readonly balance?: BalanceStatus
@@ -673,7 +672,7 @@ export interface PlannedPeer {
   readonly losses: number
   /** Only for a drained peer, and only if the version of the answering peer counts them. */
   readonly staying?: StayingPins
-  /** Absent if the size of some pins that move is unknown, and from 0.6.0. */
+  /** Absent if the size of some pins that move is unknown. */
   readonly bytes?: PlannedBytes
 }
 
@@ -842,7 +841,7 @@ export interface ImportOptions {
   /** Replication factors that override those of all pins; give both or none. */
   readonly replicationMin?: number
   readonly replicationMax?: number
-  /** With `keep`: existing pins get these factors all the same. A peer of 0.7.0 refuses the call. */
+  /** With `keep`: existing pins get these factors all the same. */
   readonly setsFactors?: boolean
   /** A new pin gets holders up to its maximum, beside those that it names. Otherwise these are enough if they reach its minimum. */
   readonly isFilling?: boolean

@@ -46,7 +46,7 @@ export interface KuboBlocksParts {
 
 export interface BlockRequest {
   readonly action: (typeof actions)[number]
-  /** To read or to find, in version 1. With `offer`: the roots, as their pins name them. 0.7.0 takes the others for blocks below the first. */
+  /** To read or to find, in version 1. With `offer`: the roots, as their pins name them. */
   readonly cids: readonly Cid[]
   readonly ahead: number
   /** With `find`: only the sizes are wanted. */

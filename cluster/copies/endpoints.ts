@@ -61,7 +61,7 @@ export const polledMax = 128
 
 /**
  * {@link copyStatus} for several new pins: a long poll that ignores progress, until their statuses differ from `notStarted`. It returns
- * shortly after the first one does. 0.7.0 does not serve it.
+ * shortly after the first one does.
  */
 export const copyStatuses = endpoint('pins/copies', {
   request: tuple({ pins: z.array(tuple({ cid: binaryCid, version: z.number() })).max(polledMax), waitMs: z.number().min(0).max(10_000) }),
@@ -163,7 +163,7 @@ export const recoverWaitMs = 60_000
 
 /** Recovers one pin. `null` retries all that has failed, and scrubs all pins at full speed. */
 export const recoverCopy = endpoint('pins/recover', { request: binaryCid.nullable(), response: empty, timeoutMs: recoverWaitMs + 5_000 })
-/** Retries all that has failed. `true` also asks for a throttled scrub. 0.7.0 does not serve it. */
+/** Retries all that has failed. `true` also asks for a throttled scrub. */
 export const retryFailed = endpoint('pins/retry', { request: z.boolean(), response: empty, timeoutMs: 10_000 })
 export const cancelFetch = endpoint('pins/cancel', { request: binaryCid, response: empty, timeoutMs: 5_000 })
 /** Tells a former holder that another member has made the copy which kept failing there with this error. */

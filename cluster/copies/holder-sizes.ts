@@ -44,7 +44,7 @@ export async function sizesAtHolders(
       const request = asked.map(({ pin: { cid, mode } }) => ({ cid, mode }))
       const stated = isStated ? await statedSizes.callOr(rpc, peer, request, { signal, fallback: () => [] }) : undefined
       const estimates = isExact ? stated : await estimateCopies.callOr(rpc, peer, request, { signal, fallback: () => [] })
-      // A holder that does not answer, or does not know the call, is like one without a copy.
+      // A holder that does not answer is treated like one without a copy.
       const answers = estimates ?? (await measureCopies.callOr(rpc, peer, request, { signal, fallback: () => [] }))
       return asked.filter(({ at }, number) => {
         const answer = answers[number] ?? null

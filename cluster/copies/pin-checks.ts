@@ -38,7 +38,7 @@ type Checked = Pick<Pin, 'cid' | 'version'> | null
 type Failure = CheckProgress['failures'][number]
 
 const sessionsMax = 256
-/** An older peer goes on with its check after the call has ended. */
+/** A peer of 0.8.0 goes on with its check after the call has ended. */
 const olderPeerMs = 5_000
 
 export class PinChecks {

@@ -1,6 +1,6 @@
 /** Has the holders of a pin scrub and repair their copies, or stop fetching it. A holder that does not answer shows as such in the status. */
 import type { CoreApi } from '../../src/api/core.ts'
-import { ClusterError, isFault } from '../../src/errors.ts'
+import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PinStatus } from '../../src/types.ts'
 import type { Endpoint } from '../net/endpoint.ts'
@@ -64,13 +64,9 @@ export class PinRecovery {
   /** @returns the pins that are not pinned everywhere yet, or have failed */
   async *all({ local, scrub = 'background', signal }: Parameters<CoreApi['recoverAll']>[0] = {}): AsyncIterable<PinStatus> {
     const { rpc, statuses } = this.#parts
-    const atFullSpeed = (peer: PeerId) => recoverCopy.callOr(rpc, peer, null, { signal, fallback: () => null })
-    const recover = (peer: PeerId): Promise<null> => {
-      if (scrub === 'full') return atFullSpeed(peer)
-      // COMPAT(0.7.0): its peers retry only together with a scrub. A peer that is still starting serves neither call.
-      const fallback = (error: unknown) => (isFault(error, 'not_ready') ? atFullSpeed(peer) : null)
-      return retryFailed.callOr(rpc, peer, scrub === 'background', { signal, fallback })
-    }
+    const options = { signal, fallback: () => null }
+    const recover = (peer: PeerId): Promise<null> =>
+      scrub === 'full' ? recoverCopy.callOr(rpc, peer, null, options) : retryFailed.callOr(rpc, peer, scrub === 'background', options)
     await Promise.all(this.#peers(local).map(recover))
     yield* statuses.many({ filter: [...operationStatuses, 'unexpectedly_unpinned'], local, signal })
   }

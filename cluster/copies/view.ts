@@ -92,7 +92,7 @@ export class CopiesView {
     return listManual.call(this.#rpc, peer, [...cids], { signal })
   }
 
-  /** Whether the Kubo of `peer` has a manual pin of `cid` now. `false` if `peer` does not answer, or does not know the call. */
+  /** Whether the Kubo of `peer` has a manual pin of `cid` now. `false` if `peer` does not answer. */
   hasManualPin(peer: PeerId, cid: Cid, { signal }: Abortable = {}): Promise<boolean> {
     return confirmManual.callOr(this.#rpc, peer, cid, { signal, fallback: () => false })
   }
@@ -103,7 +103,7 @@ export class CopiesView {
     return cids && new Set(cids)
   }
 
-  /** See {@link listCopies}. `undefined` if `peer` does not answer, or does not know the call. */
+  /** See {@link listCopies}. `undefined` if `peer` does not answer. */
   copiesAt(peer: PeerId, after: Cid | null, { signal }: Abortable = {}): Promise<Omit<CidPage, 'total'> | undefined> {
     return listCopies.callOr(this.#rpc, peer, after, { signal, fallback: () => undefined })
   }

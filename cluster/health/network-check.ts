@@ -109,7 +109,7 @@ function announcesNothing(config: object): boolean {
 }
 
 function adviceFor(view: KuboView | undefined, isAnnounced: boolean | null): string {
-  if (view === undefined) return 'It or its Kubo does not answer, or it runs an older release.'
+  if (view === undefined) return 'It or its Kubo does not answer.'
   if (view.isPrivate) return 'Its Kubo is set up not to be found, which is right for a private cluster.'
   if (!view.hasRoot) return 'It does not have the content yet.'
   if (view.reachesDht === false)

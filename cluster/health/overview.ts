@@ -124,7 +124,7 @@ function peerHealthOf({ id, name }: ClusterMember, observed: Observed, consensus
   }
 }
 
-/** The sizes in the report of a Kubo that does not answer are out of date, and an older version reports none. */
+/** The sizes in the report of a Kubo that does not answer are out of date. */
 function sizeOf({ freeBytes, repoBytes, totalBytes, scarcity }: Report): Pick<PeerHealth, 'usedBytes' | 'totalBytes' | 'scarceResource'> {
   if (freeBytes === null || repoBytes === undefined || totalBytes === undefined) return {}
   return { usedBytes: repoBytes, totalBytes, ...(scarcity && { scarceResource: scarcity.resource }) }

@@ -163,7 +163,7 @@ export class Carrier implements Disposable {
     } catch (error) {
       signal?.throwIfAborted()
       // A peer that is still starting does not serve the endpoint yet.
-      if (isFault(error, 'not_ready')) throw this.#remember(peer, unreachablePeer(peer, 'its version has no streams for content', error))
+      if (isFault(error, 'not_ready')) throw this.#remember(peer, unreachablePeer(peer, 'it is still starting', error))
       throw error instanceof ClusterError ? error : unreachablePeer(peer, messageOf(error), error)
     }
   }

@@ -5,7 +5,6 @@ import type { PeerId } from '../../src/types.ts'
 import { empty, endpoint } from './endpoint.ts'
 import type { Rpc } from './rpc.ts'
 
-/** COMPAT(0.7.0): its peers do not serve this, and so count as distant. That also keeps them from being sent shared polls. */
 const ping = endpoint('peer/ping', { request: empty, response: empty, timeoutMs: 5_000 })
 
 /** A member is near once it has answered this quickly. A busy machine is slow only now and then. */

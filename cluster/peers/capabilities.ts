@@ -9,12 +9,12 @@ import type { Report } from '../reports/report.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 
-/** COMPAT(0.7.0): its peers propose no invitation, duty, token, batch or row of the trash unless every member reports these. */
-const releasedOperations = ['invitations', 'machines', 'tokens', 'changes', 'trash'] as const
+/** COMPAT(0.8.0): its peers tell the operator to upgrade each member that does not report this capability. */
+const tokens = 'tokens'
 
 /**
- * The tables of the last release. No earlier one may run beside this version, so a member knows them even if it does not answer, and an
- * outage blocks no change of them.
+ * The tables of the last release. Peers of earlier releases are refused, so every member knows these tables even if it does not
+ * answer, and an outage blocks no change of them.
  */
 export const releasedTables: ReadonlySet<string> = new Set([
   ...['publications', 'deny', 'names', 'removed-names', 'backups', 'backup-targets'],
@@ -36,14 +36,9 @@ export class Capabilities {
 
   constructor(parts: CapabilitiesParts) {
     this.#parts = parts
-    this.names = [...releasedOperations, ...parts.pinset.tables.map(({ name }) => name)]
+    this.names = [tokens, ...parts.pinset.tables.map(({ name }) => name)]
     const repeated = this.names.find((name, at) => this.names.indexOf(name) !== at)
     if (repeated !== undefined) throw new Error(`the name of the table ${repeated} is that of another capability`)
-  }
-
-  /** Whether every member has shown that it knows the table. Unlike {@link allows}, this takes nothing for granted. */
-  has(table: Table): boolean {
-    return this.#lacking(table, { isReleased: false }).length === 0
   }
 
   /** Whether {@link require} would pass. */
@@ -75,12 +70,13 @@ export class Capabilities {
   }
 
   /** The members that are not known to support the table. If it has rows, all members knew it when those were proposed. */
-  #lacking(table: Table, { isReleased = releasedTables.has(table.name) } = {}): ReturnType<CapabilitiesParts['members']> {
+  #lacking(table: Table): ReturnType<CapabilitiesParts['members']> {
     const { self, members, reportOf, pinset } = this.#parts
+    if (releasedTables.has(table.name)) return []
     return members().filter(({ id }) => {
       if (id === self) return false
       const report = reportOf(id)
-      return report === undefined ? !isReleased && table.cache.isEmpty(pinset.table(table)) : !report.features?.includes(table.name)
+      return report === undefined ? table.cache.isEmpty(pinset.table(table)) : !report.features?.includes(table.name)
     })
   }
 }

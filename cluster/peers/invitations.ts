@@ -105,7 +105,7 @@ export class Invitations implements PeerAdmissions {
     )
   }
 
-  /** Commits that `peer` stays out. Works with members of every version. @throws ClusterError as `propose` */
+  /** Commits that `peer` stays out. @throws ClusterError as `propose` */
   async exclude(peer: PeerId, { signal }: Abortable): Promise<void> {
     const { consensus, pinset, nowMs } = this.#parts
     const isMember = consensus.members.some(({ id }) => id === peer)

@@ -87,7 +87,7 @@ const peerInfo = z.object({
   rpcProtocolVersion: z.string(),
   error: z.string(),
   ipfs: z.object({ id: z.string().nullable(), addresses: z.array(z.string()), error: z.string() }),
-  /** Missing if the peer has an older version. */
+  /** This field and the next are optional so that the answer of any release can be read, and its version checked. */
   links: z.object({ peers: z.array(z.string()), kubos: z.array(z.string()) }).optional(),
   services: z.record(z.string(), z.array(z.string())).optional()
 })

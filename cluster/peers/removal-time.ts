@@ -76,7 +76,7 @@ export class RemovalTime {
     })
   }
 
-  /** Retries until a member answers. Older versions lack the call, and a peer that left voluntarily is not listed as removed. */
+  /** Retries until a member answers. A peer that left voluntarily is not listed as removed. */
   async #ask(others: readonly PeerId[], stop: AbortSignal): Promise<void> {
     const { rpc, clock, log } = this.#parts
     for (let isAnswered = false; !isAnswered; await clock.sleep(retryMs, { signal: stop })) {

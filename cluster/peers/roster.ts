@@ -47,7 +47,7 @@ export interface RosterSettings {
   readonly expectedForMs: number
 }
 
-/** Tags of a peer whose version reports none: the default of ipfs-cluster. */
+/** A member has these tags until it has reported its own. They are the default of ipfs-cluster. */
 const defaultTags: Readonly<Record<string, string>> = { group: 'default' }
 
 /** The part of a report that is needed for each pin. The whole report would cost more. */

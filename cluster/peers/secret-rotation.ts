@@ -245,7 +245,7 @@ function problemOf(error: unknown, id?: PeerId): string {
   const remedy = id === undefined ? '' : `: start it, or take it out by "flotilla peers rm ${id}", and ask again`
   const isLate = error instanceof DOMException && error.name === 'TimeoutError'
   if (isLate || isFault(error, 'peer_unreachable')) return `is not reached${remedy}`
-  if (isFault(error, 'not_ready')) return 'runs a version that cannot replace secrets: upgrade it'
+  if (isFault(error, 'not_ready')) return 'is still starting: ask again in a moment'
   return messageOf(error)
 }
 

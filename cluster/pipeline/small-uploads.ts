@@ -22,7 +22,7 @@ export interface SmallUploadsParts {
   readonly batches: Pick<BlockBatches, 'get'>
   readonly kubos: Pick<KuboBlocks, 'offer'>
   readonly candidates: () => readonly Candidate[]
-  /** Whether the member has a version that takes offers. */
+  /** Whether the member has reported that it takes offers. */
   readonly takesOffers: (peer: PeerId) => boolean
   readonly tasks: Pick<Tasks, 'run'>
   readonly log: Log

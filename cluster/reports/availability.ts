@@ -4,7 +4,7 @@ import type { ReportedSpace } from './member-space.ts'
 
 /** What the rule needs to know of a member. One whose free space is unknown keeps its pins, and gets no new ones. */
 export interface MemberState extends ReportedSpace {
-  /** The size of its Kubo's repository, with garbage, as last reported. An older version reports none. */
+  /** The size of its Kubo's repository, with garbage, as last reported. */
   readonly usedBytes?: number | undefined
   /** The space that a byte of its content takes, if small files make that more than a byte. */
   readonly overhead?: number | undefined

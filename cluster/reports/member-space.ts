@@ -7,7 +7,7 @@
  * the same share of the total counts as used (`disk-usage.ts`).
  */
 
-/** What a member reports of its space. An older version reports no total, and a Kubo that has never answered no limit either. */
+/** What a member reports of its space. The total and the limit are absent until its Kubo has answered. */
 export interface ReportedSpace {
   /** Bytes that its Kubo can still store, with the reserve, and without what running pins will take. 0 if it is full, `null` if unknown. */
   readonly freeBytes: number | null

@@ -198,7 +198,7 @@ function copyHolder(member: Candidate, report: CopiesReport | undefined): CopyHo
     kubo: kuboId ?? id,
     isStalled,
     location,
-    // Records that were never reconciled with Kubo prove nothing. Older versions do not report whether they were.
+    // Records that were never reconciled with Kubo prove nothing.
     isSilent: !isKuboUp(member) || report === undefined || report.recordsAgeMs === null,
     isReconciling: isKuboUp(member) && report?.recordsAgeMs === null,
     isUnavailable: unavailabilityOf(member) !== undefined,

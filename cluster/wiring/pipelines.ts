@@ -1,4 +1,4 @@
-/** Builds the three roles that a peer has in pipelines. With the setting off it has none, and the others treat it like an older peer. */
+/** Builds the three roles that a peer has in pipelines. With the setting off it has none, and serves none of their calls. */
 import type { PinCall } from '../../src/api/core.ts'
 import type { PlannedPin, UploadApi } from '../../src/api/upload-pipeline.ts'
 import { ClusterError } from '../../src/errors.ts'

@@ -2,8 +2,8 @@
  * Has another member take a REST upload while this peer's Kubo collects garbage, which can take hours. That member stores and pins the
  * content as if the client had called it, and this peer passes its lines on.
  *
- * The sender writes an offer as a line of JSON, and the form only once the offer is accepted. So a member that refuses, or that runs an
- * older release, costs no byte of the upload, and the next one is asked. If none accepts, the upload waits for this peer's Kubo.
+ * The sender writes an offer as a line of JSON, and the form only once the offer is accepted. So a member that refuses costs no byte
+ * of the upload, and the next one is asked. If none accepts, the upload waits for this peer's Kubo.
  */
 import { type Duplex, PassThrough } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'

@@ -25,7 +25,7 @@ export interface SavedState {
   /** Those of the origins whose backup was restored into the saved cluster wholly, and to the end. Absent if there is none. */
   readonly continues?: readonly string[] | undefined
   readonly takenAt: number
-  /** Since when the saved cluster has marked the pins that were placed by hand. Only the last page has it, and none up to 0.6.0. */
+  /** Since when the saved cluster has marked the pins that were placed by hand. Only the last page has it. STORED(0.6.0): its backups have none. */
   readonly marksSince?: number | undefined
   /** Only what belongs to this prefix was saved. Empty: everything. */
   readonly prefix: string

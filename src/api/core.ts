@@ -204,7 +204,7 @@ export interface CoreApi {
    * Has every peer retry what failed, and scrub all its pins. Returns at once, with the pins that are known to be incomplete.
    *
    * @param options.scrub `background`, the default, keeps the usual throttling. It starts no scrub while one runs, or for a day after the
-   * end of one that it has started. `full` scrubs at full speed, and `none` only retries. A peer of 0.7.0 always scrubs at full speed
+   * end of one that it has started. `full` scrubs at full speed, and `none` only retries.
    */
   recoverAll(
     options?: { local?: boolean | undefined; scrub?: 'background' | 'full' | 'none' | undefined } & Abortable
@@ -376,7 +376,7 @@ export interface ServiceRequest {
 
 /** A pin that was just agreed. */
 export interface AgreedPin extends Pin {
-  /** The pin that was replaced; `null` if there was none, absent if the peer has a version that does not report it. */
+  /** The pin that was replaced; `null` if there was none. It is absent in an answer over HTTP. */
   readonly replaced?: Pin | null | undefined
 }
 

@@ -116,7 +116,7 @@ export interface CustomerRemoval extends RemovedToken {
   readonly done: boolean
 }
 
-/** What the caller may do. A token also gets its limits, unless the peer has a version that does not report them. */
+/** What the caller may do. A token also gets its limits. */
 export interface CallerRights extends Partial<TokenAllowance> {
   /** The user, or the name of the token; empty if the port needs neither. */
   readonly name: string

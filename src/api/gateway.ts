@@ -72,7 +72,7 @@ export interface ContentApi extends ReadAdmission {
    * emits `error`, not `end`.
    *
    * @param options.onBytes gets the received bytes without a copy. `pause` and `resume` still control their flow
-   * @throws ClusterError `peer_unreachable` if the member cannot be dialled, its version cannot serve content, or the gateway of its Kubo
+   * @throws ClusterError `peer_unreachable` if the member cannot be dialled, is still starting, or the gateway of its Kubo
    *   does not answer. The message is for operators: it names addresses
    */
   connect(holder: PeerId, options?: { readonly onBytes?: OnBytes | undefined } & Abortable): Promise<Duplex>

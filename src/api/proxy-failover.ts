@@ -51,7 +51,7 @@ export interface FailoverApi extends ReadAdmission {
   /**
    * Opens a connection to a member's IPFS proxy. It carries plain HTTP/1.1, and the caller closes it. It fails if the member is lost.
    * @param options.isUpload refuses a member whose Kubo may be outside the private swarm of this peer's
-   * @throws ClusterError if the member cannot be dialled, has no proxy, or runs an older release. The message may name addresses
+   * @throws ClusterError if the member cannot be dialled, or has no proxy. The message may name addresses
    */
   connect(member: PeerId, options: { readonly isUpload?: boolean } & RelayedPort & Abortable): Promise<Duplex>
 

@@ -75,7 +75,7 @@ export interface DenyPreview {
   readonly unindexed: number
   /** Names of the members that could not be searched. Pins that only they hold are missing. */
   readonly unsearched: readonly string[]
-  /** For this long the trash would hold the rest of each pin. 0: not at all. Absent if a member of version 0.3.0 would not. */
+  /** For this long the trash would hold the rest of each pin. 0: not at all. */
   readonly holdMs?: number | undefined
   readonly done: boolean
 }
@@ -206,7 +206,7 @@ component(denyPreviewJson, 'DenyPreview', 'One step of the search for the pins t
   found: 'number of pins found so far',
   unindexed: 'copies that the members have not indexed yet, in which the CID may be too',
   unsearched: 'names of the members that could not be searched',
-  hold_ms: 'for how long the trash would hold the rest of each pin; absent if a member has a version that would not'
+  hold_ms: 'for how long the trash would hold the rest of each pin'
 })
 
 // ---- calls ----

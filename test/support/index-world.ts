@@ -138,7 +138,7 @@ export class IndexMember {
   isKuboUp = true
   isDiskFull = false
   /** It serves none of the calls. */
-  isOutdated = false
+  isStarting = false
   hashesOnRead = true
   /** Log entries that it has not applied. */
   lagEntries = 0
@@ -167,7 +167,7 @@ export class IndexMember {
       handle: (...args) => link.handle(...args),
       async call(to, method, ...rest) {
         world.calls.push(method)
-        if (memberOf(to)?.isOutdated) throw new ClusterError({ code: 'not_ready' }, `the peer does not serve ${method}`)
+        if (memberOf(to)?.isStarting) throw new ClusterError({ code: 'not_ready' }, `the peer does not serve ${method}`)
         return link.call(to, method, ...rest)
       }
     }

@@ -136,7 +136,7 @@ export class Introductions {
         if (!driver.members.addSignedLists(peer, answer)) return
       }
     } catch (error) {
-      // The peer may be stopping, or have a version that does not sign. It is asked again if signatures are still missing.
+      // The peer may be stopping. It is asked again if signatures are still missing.
       if (!stop.aborted) log.debug({ peer, reason: messageOf(error) }, 'no signatures of members')
     }
   }

@@ -30,12 +30,12 @@ const marksSection = reportSection('marksSince', z.number())
 export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPolicy }): BalanceFeature {
   const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, repair, emit } = core
   const { consensus, requireState, isLeader } = core.agreed
-  const { candidates, roster, capabilities, nowMs } = core.peers
+  const { candidates, roster, nowMs } = core.peers
   const { view, repositories, measure, grace, replacer } = core.copies
   const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus })
   const reportedMs = (): readonly number[] => candidates().flatMap(({ id }) => marksSection.of(monitor.of(id)?.report) ?? [])
-  const marks = new Marks({ store, pinset, capabilities, isReady: () => consensus.isReady, reportedMs, nowMs })
+  const marks = new Marks({ store, pinset, isReady: () => consensus.isReady, reportedMs, nowMs })
   const sizes = ({ signal }: Abortable) => repositories.sizes({ sizeOnly: true, signal })
   const reportOf = (peer: PeerId) => {
     if (peer === self) return { kuboDiskBytes: ipfs.informer.scarceDiskBytes ?? undefined, marksSince: marks.since }

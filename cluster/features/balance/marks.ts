@@ -1,23 +1,20 @@
 /**
- * Since when pins that are placed by hand are known to carry a mark: since any member first saw that all members write it. An older pin
- * without a mark may have been placed by hand all the same. Each peer stores the earliest time that it has heard of, so that the time
- * outlasts the machines that the cluster began with. A backup carries the time into the cluster that it is restored in.
+ * The time from which every member records that a user chose a pin's holders, by a mark on the pin. STORED(0.3.0): an older pin has no
+ * mark, but may have been placed by hand all the same. Each peer stores the earliest time that it has heard of, so that the time outlasts
+ * the machines that the cluster began with. A backup carries the time into the cluster that it is restored in.
  */
 
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Pause, Worker } from '../../../src/runtime/worker.ts'
-import type { Capabilities } from '../../peers/capabilities.ts'
 import { predatesMarks } from '../../placement/spread-rules.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { key, numberKey, numberOf } from '../../state/store/keys.ts'
 import type { Store } from '../../state/store/store.ts'
-import { balanceTable } from './balance-table.ts'
 
 export interface MarksParts {
   readonly store: Pick<Store, 'getMany' | 'write'>
   readonly pinset: Pick<Pinset, 'list'>
-  readonly capabilities: Pick<Capabilities, 'has'>
-  /** Whether this peer is ready. Until then, it does not know all members. */
+  /** Whether this peer is ready. Until then, it may lack pins that the cluster already has. */
   readonly isReady: () => boolean
   /** The times that the members report, in Unix milliseconds. */
   readonly reportedMs: () => readonly number[]
@@ -65,8 +62,8 @@ export class Marks {
   }
 
   async #recordEarliest(): Promise<Pause> {
-    const { capabilities, isReady, reportedMs, nowMs } = this.#parts
-    if (!isReady() || !capabilities.has(balanceTable)) return checkMs
+    const { isReady, reportedMs, nowMs } = this.#parts
+    if (!isReady()) return checkMs
     await this.#lowerTo(Math.min(this.#since ?? nowMs(), ...reportedMs()))
     return recheckMs
   }

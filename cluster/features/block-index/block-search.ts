@@ -101,9 +101,8 @@ export class ClusterSearch implements BlockSearch {
     const { rpc, members } = this.#parts
     const asked = members().map(async ({ id: peer, name, isAlive }): Promise<SearchedMember> => {
       if (!isAlive) return { peer, name, state: 'unreachable' }
-      const fallback = (error: unknown) => (isFault(error, 'not_ready') ? ('outdated' as const) : ('unreachable' as const))
-      const answer = await indexProgress.callOr(rpc, peer, null, { signal, fallback })
-      if (typeof answer === 'string') return { peer, name, state: answer }
+      const answer = await indexProgress.callOr(rpc, peer, null, { signal, fallback: () => undefined })
+      if (answer === undefined) return { peer, name, state: 'unreachable' }
       return { peer, name, state: 'answered', index: { ...answer.status, isCurrent: answer.lagMs !== null && answer.lagMs <= elapsedMs } }
     })
     return Promise.all(asked)

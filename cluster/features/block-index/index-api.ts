@@ -59,6 +59,5 @@ export type SearchItem =
 
 export type SearchedMember = { readonly peer: PeerId; readonly name: string } & (
   | { readonly state: 'answered'; readonly index: IndexStatus }
-  /** `outdated`: its version has no index. */
-  | { readonly state: 'unreachable' | 'outdated' }
+  | { readonly state: 'unreachable' }
 )

@@ -48,7 +48,7 @@ export function buildConfig(core: Core): ConfigFeature {
     health: {
       sections: [configSection.from(report)],
       problems: ({ peers, answering, checkEach }) => [
-        ...checkEach(answering, ignoredSettings(current().stored)),
+        ...checkEach(answering, ignoredSettings),
         ...tooFewMembers(peers.length, policy())
       ],
       notes: () => [...policyNotes(members(), settings, current().stored), ...loginNotes(members()), ...guard.expiryNotes()]

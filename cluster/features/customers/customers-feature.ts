@@ -12,7 +12,6 @@ import { type CustomerRemovalParts, removeCustomer } from './customer-removal.ts
 import { KeptVersions, type KeptVersionsParts } from './kept-versions.ts'
 import { OwnShortages } from './own-shortage.ts'
 import { Quotas } from './quotas.ts'
-import { tokenHealth } from './token-problems.ts'
 import { Tokens } from './tokens.ts'
 import { Usage } from './usage.ts'
 
@@ -89,7 +88,6 @@ export function buildCustomers(
         onUse: name => tokens.noteUse(name),
         onSecret: (...call) => expiry.tokenUses.note(...call)
       }),
-    health: tokenHealth(() => pinset.tokens.byName.size > 0),
     async start(subscriptions) {
       subscriptions.use(await usage.start())
       subscriptions.use(await keptVersions.start())

@@ -89,7 +89,6 @@ export class CopyTail {
 }
 
 function reasonOf(error: unknown): string {
-  // The answer of a peer that does not know the call.
-  if (isFault(error, 'not_ready')) return 'it is still starting, or has a version that does not report changes of copies'
+  if (isFault(error, 'not_ready')) return 'it is still starting'
   return `it does not answer: ${messageOf(error)}`
 }

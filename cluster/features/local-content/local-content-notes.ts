@@ -7,7 +7,7 @@ export const localContent = z.object({
   /** 1 if the present root of MFS has no complete pin. */
   mfs: z.number(),
   pins: z.number(),
-  /** Those of `pins` whose CIDs are in the trash, with one of the CIDs. 0.6.0 does not send it. */
+  /** Those of `pins` whose CIDs are in the trash, with one of the CIDs. */
   removed: z.object({ count: z.number(), example: z.string() }).optional(),
   keys: z.number(),
   kubo: z.string()

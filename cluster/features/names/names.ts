@@ -304,7 +304,7 @@ export class Names implements Omit<NamesApi, 'names' | 'name'> {
     if (removedAt === null) throw refused(`the name ${label} is not removed: "flotilla name show ${label}" says what it serves`)
     const removal = this.#parts.removed.removalOf(name)
     if (removal === undefined)
-      throw refused(`the name ${label} was removed over 30 days ago, or while a member had an older version: deploy it again`)
+      throw refused(`the name ${label} was removed over 30 days ago, or by a release that kept no record of it: deploy it again`)
     // Otherwise a customer, or the next holder of its prefix, could bind a domain that an administrator has taken away.
     if (removal.isByAdministrator && removal.domains.length > 0 && !isAdministrator(call))
       throw unauthorized(`an administrator has removed the name ${label} with its domains, so only an administrator can restore it`)

@@ -70,18 +70,14 @@ export class RemovedNames {
     return removal?.id === id && removal.lastNumber === lastNumber ? removal : undefined
   }
 
-  /** Is called before the removal, so that a crash between the two loses nothing. It does nothing while a member lacks the table. */
+  /** Call this before the removal, so that a crash between the two loses nothing. */
   async remember(name: AgreedName, { isByAdministrator, signal }: Pick<Removal, 'isByAdministrator'> & Abortable): Promise<void> {
     const { label, id, lastNumber, domains, versions, current } = name
     const removal: Removal = { id, lastNumber, domains, versions, current, isByAdministrator }
     // Dozens of versions with long messages exceed a row. The oldest then stay in the trash as pins only.
     while (encode(removal).length > valueBytesMax && removal.versions.length > 1)
       removal.versions = pruned({ ...name, keep: removal.versions.length - 1 }).versions
-    try {
-      await this.#parts.rows.change(removedNameTable, label, () => removal, { signal })
-    } catch (error) {
-      if (!isFault(error, 'older_peers')) throw error
-    }
+    await this.#parts.rows.change(removedNameTable, label, () => removal, { signal })
   }
 
   /** Deletes the row, unless the name has been removed again. A row that stays is harmless, so a fault does not fail the caller's change. */

@@ -8,7 +8,7 @@ import type { Report } from '../../reports/report.ts'
 import { reportSection } from '../../reports/report-section.ts'
 import { type DetectedProblem, detected, ipfsCommand, ofPeer, type PeerCheck } from '../problem.ts'
 
-/** Whether `flotilla.auto_gc` is off for the member. Absent if its version lacks that setting. */
+/** Whether `flotilla.auto_gc` is off for the member. */
 export const autoGcOffSection = reportSection('isAutoGcOff', z.boolean())
 
 export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: Report): DetectedProblem {

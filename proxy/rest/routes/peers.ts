@@ -39,7 +39,6 @@ export const peerRoutes: readonly RestRoute[] = [
     right: 'administer',
     summary: 'sets the duty of a member',
     query: dutyOptions,
-    errors: { 409: 'the peer runs 0.7.0, and has not heard from every member since its start' },
     answer: ({ api, params, options, signal }) =>
       api.setDuty(parsePeerId(params.peer ?? ''), options.duty, { forMs: options.for ?? options['for-ms'], signal })
   })

@@ -1,7 +1,4 @@
-/**
- * Routes for the requests of a pin. They have paths of their own, because a peer of 0.2.0 ignores an unknown option, and would remove the
- * requests of all owners.
- */
+/** Routes for the requests of a pin. */
 import { z } from 'zod'
 import type { ReadOptions } from '../../../src/api/call-options.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'

@@ -80,7 +80,6 @@ component(outcomeJson, 'ChangeOutcome', 'What became of one of many changes.', {
 })
 
 export function requestedChangeToJson({ cid, options, request }: WishedChange): Json {
-  // A peer of 0.2.0 refuses a line with this field, so it cannot remove more than was asked.
   const one = request !== undefined && { request }
   return options === null ? { unpin: cid, ...one } : { pin: cid, ...one, ...optionsJson.write(options) }
 }

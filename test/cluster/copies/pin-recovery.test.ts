@@ -9,7 +9,7 @@ import { openTestServer } from '../../support/rest.ts'
 import { collect, streamOf } from '../../support/stream.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
-const members = ['self', 'other', 'released', 'slow'] as PeerId[]
+const members = ['self', 'other', 'slow'] as PeerId[]
 
 function cluster() {
   const done: string[] = []
@@ -19,7 +19,6 @@ function cluster() {
       self,
       handle: (name, handler) => void handlers.set(`${self} ${name}`, handler),
       async call(peer, name, payload) {
-        if (name === 'pins/retry' && peer === 'released') throw new ClusterError({ code: 'not_ready' }, 'it does not serve it')
         if (name === 'pins/retry' && peer === 'slow') throw new DOMException('too late', 'TimeoutError')
         return (handlers.get(`${peer} ${name}`) ?? assert.fail())(self, payload, { signal: new AbortController().signal })
       }
@@ -45,9 +44,9 @@ function cluster() {
   }
 }
 
-test('every member retries, and scrubs at full speed only on request, or if it runs 0.7.0', async () => {
+test('every member retries, and scrubs at full speed only on request', async () => {
   const recover = cluster()
-  const retried = ['other retries', 'released retries', 'released scrubs at full speed', 'self retries']
+  const retried = ['other retries', 'self retries']
   assert.deepEqual(await recover({ scrub: 'none' }), retried)
   assert.deepEqual(await recover({}), [...retried, 'other scrubs in the background', 'self scrubs in the background'].sort())
   assert.deepEqual(await recover({ scrub: 'full' }), members.flatMap(peer => [`${peer} retries`, `${peer} scrubs at full speed`]).sort())

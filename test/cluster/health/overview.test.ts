@@ -3,7 +3,6 @@ import { test } from 'node:test'
 import type { ConsensusStatus } from '../../../cluster/consensus/consensus.ts'
 import { Reach } from '../../../cluster/consensus/members/reach.ts'
 import { indexHealth } from '../../../cluster/features/block-index/block-index-problems.ts'
-import { tokenHealth } from '../../../cluster/features/customers/token-problems.ts'
 import { gatewayHealth } from '../../../cluster/features/gateway/gateway-problems.ts'
 import { heldHealth } from '../../../cluster/features/trash/held-space.ts'
 import { overview, problems } from '../../../cluster/health/overview.ts'
@@ -36,7 +35,6 @@ interface Circumstances {
   awayMs?: number
   count?: number
   wayToPins?: string | null
-  hasTokens?: boolean
 }
 
 function observed({
@@ -49,8 +47,7 @@ function observed({
   isReplacing = false,
   awayMs = 0,
   count = 5,
-  wayToPins = null,
-  hasTokens = false
+  wayToPins = null
 }: Circumstances): Observed {
   const members = [a, b, c].map(id => ({ id, isVoter: true, name: `peer-${id}`, addresses: [] }))
   const isConnected = (id: PeerId) => connected.includes(id)
@@ -85,7 +82,7 @@ function observed({
     voteObstacle: undefined,
     isStalled: () => false,
     lagging: [],
-    features: [tokenHealth(() => hasTokens), gatewayHealth, heldHealth(() => 0), indexHealth]
+    features: [gatewayHealth, heldHealth(() => 0), indexHealth]
   }
 }
 
@@ -113,19 +110,6 @@ test('Kubos that have lost pins are named until they are full again, and first t
   )
   // What a silent peer said last is out of date.
   assert.doesNotMatch(overviewOf({ reports, connected: [c] }).problems.join(), /complete on/)
-})
-
-test('a peer that does not know the tokens of the cluster is named', () => {
-  const reports = {
-    [a]: report({ features: ['tokens'] }),
-    [b]: report({ features: ['tokens'] }),
-    [c]: report({ version: '0.1.0', features: ['machines'] })
-  }
-  assert.deepEqual(overviewOf({ reports }).problems, [])
-  assert.match(
-    overviewOf({ reports, hasTokens: true }).problems.join(),
-    /^peer-c has version 0\.1\.0, which does not know the tokens .*: upgrade it\.$/
-  )
 })
 
 test('pins that are left in the folder are reported as long as the cluster has none', () => {

@@ -227,7 +227,7 @@ test('a peer that lacks the call for a key is not dialled', async () => {
   const rpc = { self: client.self, call, handle: () => {}, onConnection: client.onConnection }
   using carrier = new Carrier({ rpc, clock: new ManualClock(), addressesOf: () => [tap.address] })
   const before = tap.connections.length
-  await assert.rejects(carrier.open(server.self, 'test'), { ...isUnreachable, message: /its version has no streams/ })
+  await assert.rejects(carrier.open(server.self, 'test'), { ...isUnreachable, message: /it is still starting/ })
   assert.equal(tap.connections.length, before)
 })
 

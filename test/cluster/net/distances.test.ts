@@ -73,7 +73,7 @@ test('an idle peer stops pinging a distant member', async () => {
   assert.equal(link.pings, pings)
 })
 
-test('a member of the last release is never near, and one that is away does not count', async () => {
+test('a member that answers no ping is not near, and one that is away does not count', async () => {
   const { link, isNearInTheEnd } = world(1)
   link.servesPings = false
   assert.deepEqual([await isNearInTheEnd(), link.pings], [false, 1])

@@ -11,7 +11,8 @@ import type { PeerId } from '../../../src/types.ts'
 import { counterTable } from '../../support/example-table.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as [PeerId, PeerId, PeerId]
-const current = { version: '0.8.0', features: ['counters', 'config', 'of a later version'] }
+const released = { version: '0.8.0', features: ['config'] }
+const current = { version: '0.9.0', features: ['counters', 'config', 'of a later version'] }
 type Reports = Readonly<Record<string, Pick<Report, 'version' | 'features'>>>
 
 function capabilitiesOf(reports: Reports, { hasRows = false } = {}): Capabilities {
@@ -32,20 +33,23 @@ function refusal(reports: Reports, { table = counterTable as Table, hasRows = fa
 
 test('a new table is changed only if every member has said that it knows the table', () => {
   assert.equal(refusal({ b: current, c: current }), '')
-  assert.equal(refusal({ b: { version: '0.1.0' }, c: { version: '0.7.0', features: [] } }), 'upgrade c (0.7.0), peer b (0.1.0)')
+  assert.equal(refusal({ b: released, c: released }), 'upgrade c (0.8.0), peer b (0.8.0)')
   assert.equal(refusal({ b: current }), 'start or remove c, which did not answer since this peer started')
   assert.equal(refusal({ b: current }, { hasRows: true }), '', 'every member knew it when it came into use')
-  assert.equal(refusal({ b: { version: '0.1.0' } }, { hasRows: true }), 'upgrade peer b (0.1.0)')
+  assert.equal(refusal({ b: released }, { hasRows: true }), 'upgrade peer b (0.8.0)')
 })
 
-test('a member that does not answer blocks no table of the last release, and one that is known to lack it does', () => {
+test('a member that does not answer blocks no table of the last release', () => {
   assert.equal(refusal({}, { table: configTable }), '')
-  assert.equal(refusal({ b: { version: '0.5.0', features: [] } }, { table: configTable }), 'upgrade peer b (0.5.0)')
-  assert.deepEqual([capabilitiesOf({}).allows(configTable), capabilitiesOf({}).has(configTable)], [true, false])
+  assert.ok(capabilitiesOf({}).allows(configTable))
   assert.deepEqual([...releasedTables.difference(new Set(tables.map(({ name }) => name)))], [])
 })
 
-test('a report of a version without capabilities is read', () => {
+test('a peer reports the capability without which 0.8.0 would ask for its upgrade', () => {
+  assert.ok(capabilitiesOf({}).names.includes('tokens'))
+})
+
+test('the report of the first release is read, so that its sender can be refused', () => {
   const counts = { queued: 0, pinning: 0, failed: 0, unpinning: 0, pinned: 0 }
   const old = { name: 'b', version: '0.1.0', ipfsId: null, ipfsAddresses: [], freeBytes: null, kuboError: '', counts, applied: 1 }
   assert.equal(decodeReport(encode(old), []).features, undefined)

@@ -135,7 +135,7 @@ test('a peer that is away, or would forget it, is named before anything changes'
   b.isThere = true
   c.hindrance = ''
   b.handlers.clear()
-  await assert.rejects(a.secrets.replace(), /p1 runs a version that cannot replace secrets: upgrade it/)
+  await assert.rejects(a.secrets.replace(), /p1 is still starting: ask again/)
   assert.deepEqual(knownTo(world), before)
 })
 

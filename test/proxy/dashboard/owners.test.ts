@@ -153,16 +153,10 @@ describe('owners on the dashboard', { skip }, () => {
 
   test('no Undo is offered if the trash has not taken the requests', async t => {
     t.mock.method(cluster, 'trash', () => streamOf([]))
-    await cluster.pin(testCid('plain'), { name: 'plain' })
     await open(`pins/${shared}`)
     await dashboard.press('Unpin for all')
-    await dashboard.see('This cannot be undone')
+    await dashboard.see('so there is no Undo')
     assert.deepEqual(await dashboard.page.locator('#toasts button').allTextContents(), ['Close'])
-    await dashboard.goTo(`pins/${testCid('plain')}`)
-    await dashboard.see('1 request')
-    await dashboard.press('Unpin')
-    await dashboard.press('Pin again')
-    await hasNames(testCid('plain'), 'plain')
   })
 
   test('in the table Delete leaves the requests of customers, and with an owner it changes only that owner', async () => {

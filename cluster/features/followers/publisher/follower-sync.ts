@@ -70,7 +70,7 @@ export class FollowerSync {
   async #pollAll(signal: AbortSignal): Promise<void> {
     const { rpc, members, isPublishing } = this.#parts
     const others = isPublishing() ? members().filter(id => id !== rpc.self) : []
-    // A member that does not answer, or has a version without lists, is polled again next time.
+    // A member that does not answer is polled again next time.
     await Promise.all(others.map(peer => this.#poll(peer, signal).catch(() => {})))
   }
 

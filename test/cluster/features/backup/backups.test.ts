@@ -538,14 +538,8 @@ test('a row that is damaged, or whose table the cluster does not know, fails the
   await old.rows.change(counterTable, 'a', () => ({ count: 1 }))
   const document = (await old.save()) as object
   await assert.rejects(next.restore({ ...document, rows: [{ table: 'counters', key: 'a', value: '9g==' }] }), /row counters\/a: .* damaged/)
-  const { restoreState } = next.api
-  // A peer of 0.3.0 does not read the field.
-  next.api.restoreState = (page, options) => restoreState({ ...page, rows: undefined }, options)
-  for (const cluster of [unaware, next]) {
-    const { text, isWhole } = await cluster.restore(document)
-    assert.match(text, /^The settings row counters\/a was left out, .*: upgrade the cluster/)
-    assert.equal(isWhole, false)
-  }
-  next.api.restoreState = restoreState
+  const { text, isWhole } = await unaware.restore(document)
+  assert.match(text, /^The settings row counters\/a was left out, .*: upgrade the cluster/)
+  assert.equal(isWhole, false)
   assert.equal((await next.restore(document)).text, 'Restored: 1 settings row.')
 })

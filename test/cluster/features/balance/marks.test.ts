@@ -11,7 +11,6 @@ test('a peer that joins later keeps the time of the founders, also once they are
   const parts = {
     store,
     pinset: { list: () => streamOf([]) },
-    capabilities: { has: () => true },
     isReady: () => true,
     reportedMs: () => reported,
     nowMs: () => 9_000
@@ -38,7 +37,6 @@ test('the earlier time of a backup is taken, unless it would let a pin move that
     const marks = new Marks({
       store,
       pinset,
-      capabilities: { has: () => true },
       isReady: () => true,
       reportedMs: () => [],
       nowMs: () => 9_000

@@ -30,14 +30,14 @@ test('a search has the indexes built, and names each pin once with its holders, 
   assert.deepEqual(endOf(items), [true, true, true, true])
 })
 
-test('the end says who is down, outdated or still indexing, and a pin that nobody has fetched is found by its root', async () => {
+test('the end says who is down, starting or still indexing, and a pin that nobody has fetched is found by its root', async () => {
   await using world = await IndexWorld.open(4)
   const root = nodeCid('root')
   world.agree(root, [0])
   await world.pin(nodeCid('huge'), [new Promise(() => {})], [1])
   world.at(2).isAlive = false
-  world.at(3).isOutdated = true
+  world.at(3).isStarting = true
   const items = await world.settle(Array.fromAsync(world.at(0).search.search(otherVersionOf(root) ?? leaf, { waitMs: 0 })))
   assert.deepEqual(rootsIn(items), [{ kind: 'root', cid: root, peers: [] }])
-  assert.deepEqual(endOf(items), [false, true, false, 'unreachable', 'outdated'])
+  assert.deepEqual(endOf(items), [false, true, false, 'unreachable', 'unreachable'])
 })

@@ -96,10 +96,10 @@ test('a foreign CID is unknown while a member is down, outdated or behind, or ha
   await using world = await IndexWorld.open(3)
   let seed = 0
   const find = () => world.settle(world.at(0).find(testCid(seed++)))
-  for (const fields of [{ isAlive: false }, { isOutdated: true }, { lagEntries: 1 }]) {
+  for (const fields of [{ isAlive: false }, { isStarting: true }, { lagEntries: 1 }]) {
     Object.assign(world.at(2), fields)
     assert.equal(await find(), 'unknown', JSON.stringify(fields))
-    Object.assign(world.at(2), { isAlive: true, isOutdated: false, lagEntries: 0 })
+    Object.assign(world.at(2), { isAlive: true, isStarting: false, lagEntries: 0 })
     assert.equal(await find(), 'absent')
   }
   world.at(2).isAlive = false

@@ -220,8 +220,8 @@ test('keys and values of a later version are kept and ignored, and a member that
   const later = { 'flotilla.later': '1', 'flotilla.pin_wait': 'most' }
   const { policy, ignored } = readConfig(withChanges(later, keyChangesOf(requireToken, keys, later), keys), keys)
   assert.deepEqual([policy, ignored], [{ isTokenRequired: true }, Object.keys(later)])
-  const [problem] = [ignoredSettings(later)({ name: 'old' } as never, { version: '0.3.0' } as never)].flat()
-  assert.match(problem?.text ?? '', /old has version 0.3.0, which ignores .* flotilla.later/)
+  const [problem] = [ignoredSettings({ name: 'old' } as never, { version: '0.8.0', config: { ignored } } as never)].flat()
+  assert.match(problem?.text ?? '', /old has version 0.8.0, which ignores .* flotilla.later/)
 })
 
 test('a start ends after a read barrier; without a majority, only a peer with a state goes on', async () => {
