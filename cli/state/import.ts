@@ -3,10 +3,8 @@
  * stopped one.
  */
 
-import { Readable } from 'node:stream'
 import { importProgressJson } from '../../src/api/json/import.ts'
-import type { FlotillaClient } from '../../src/client/node-client.ts'
-import { ClusterError, invalid, isFault } from '../../src/errors.ts'
+import { ClusterError, invalid } from '../../src/errors.ts'
 import { skippedAbove } from '../../src/pin-files/pin-files.ts'
 import { withoutLogin } from '../../src/secret.ts'
 import { counted } from '../../src/text/counted.ts'

@@ -20,7 +20,7 @@ import type {
 import { Driver, type DriverStatus } from './driver.ts'
 import { clusterIdOf } from './folder-identity.ts'
 import { LogStorage } from './log/storage.ts'
-import { admit, join, MemberChanges, type PeerAdmissions, rejoin, type Welcome } from './members/changes.ts'
+import { admit, join, MemberChanges, type MemberChangesParts, rejoin, type Welcome } from './members/changes.ts'
 import { Introductions } from './members/introductions.ts'
 import { type Newcomer, type RaftMember, toMember } from './members/member-codec.ts'
 import { OwnMembership, type OwnMembershipParts } from './members/own-membership.ts'
@@ -29,7 +29,8 @@ import { ProposalTimer } from './proposal-timer.ts'
 import type { DriverParts, DriverSettings } from './settings.ts'
 
 export type RaftConsensusParts = Omit<DriverParts, 'storage'> &
-  Pick<OwnMembershipParts, 'mayVote'> & { readonly admissions: PeerAdmissions }
+  Pick<OwnMembershipParts, 'mayVote'> &
+  Pick<MemberChangesParts, 'admissions' | 'requireSupported'>
 
 export type RaftConsensusSettings = DriverSettings & {
   /** Name and addresses of this peer, for the others. */

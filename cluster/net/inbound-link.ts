@@ -18,7 +18,8 @@ import {
   pongFrame,
   readFrameHead,
   readHello,
-  readNamed
+  readNamed,
+  refusingVersion
 } from './link.ts'
 import type { CallHandler, MessageHandler } from './rpc.ts'
 
@@ -37,6 +38,8 @@ export interface Services {
   isMember(peer: PeerId): boolean
   method(name: string): { readonly handler: CallHandler; readonly isOpen: boolean } | undefined
   channel(name: string): MessageHandler | undefined
+  /** See `Network.refusalOf`. */
+  refusalOf(peer: PeerId): ClusterError | undefined
   refused(peer: PeerId, reason: string): void
   closed(link: InboundLink): void
 }
@@ -122,13 +125,14 @@ export class InboundLink {
   #handshake(hello: Hello): void {
     const isFirst = this.#hello === undefined
     this.#hello = hello
-    if (isFirst) this.#frames.send(helloFrame(this.#services.hello()))
+    const own = this.#services.hello()
+    if (isFirst) this.#frames.send(helloFrame(this.#services.refusalOf(this.peer) ? { ...own, version: refusingVersion } : own))
     this.#admit(hello)
   }
 
   #admit(hello: Hello): void {
     this.#onHello(hello)
-    const fault = mismatch(this.peer, hello, this.#services.hello().clusterId)
+    const fault = this.#services.refusalOf(this.peer) ?? mismatch(this.peer, hello, this.#services.hello().clusterId)
     if (fault === undefined) return
     this.#services.refused(this.peer, fault.message)
     this.#frames.end('it is incompatible')

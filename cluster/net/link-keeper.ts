@@ -59,6 +59,8 @@ export interface LinkKeeperParts {
   readonly log: Log
   readonly hello: () => Hello
   readonly addresses: () => readonly Multiaddr[]
+  /** See `Network.refusalOf`. */
+  readonly refusal: () => ClusterError | undefined
   /** Connects through a relay, to a peer that does not answer directly. @throws ClusterError `peer_unreachable` */
   readonly dialThroughRelay: (peer: PeerId, signal: AbortSignal) => Promise<Connection>
   /** How many members have no link, if the cluster is large; otherwise 0. */
@@ -292,6 +294,9 @@ export class LinkKeeper {
     const signal = deadline(linkMs, this.#stop.signal)
     signal.throwIfAborted()
     const connection = bestConnection(node, peer) ?? (await this.#connect(signal))
+    // A refused peer is dialled all the same, because a new connection ends the refusal.
+    const refusal = this.#parts.refusal()
+    if (refusal !== undefined) throw refusal
     try {
       return { link: await this.#handshake(connection, hello(), deadline(streamsMs, this.#stop.signal)), connection }
     } catch (error) {

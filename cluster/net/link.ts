@@ -11,6 +11,8 @@ export const kinds = { hello: 0, request: 1, answer: 2, fault: 3, cancel: 4, mes
 
 /** Version of the frames. Peers of two versions refuse each other. The payloads of calls have their version in the names of the methods. */
 export const protocolVersion = 1
+/** A refused peer is told this version, which no release speaks. It then ends its link, and logs that the releases differ. */
+export const refusingVersion = 0
 
 /** The first frame in each direction of a stream. A peer sends it again when it has joined a cluster. */
 export interface Hello {

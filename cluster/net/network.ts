@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { messageOf } from '../../src/errors.ts'
+import { type ClusterError, messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { Listeners } from '../../src/runtime/listeners.ts'
@@ -75,6 +75,8 @@ export class Network implements Rpc, AsyncDisposable {
   readonly #inbound = new Map<PeerId, Set<InboundLink>>()
   /** The last reason for which each peer was refused. */
   readonly #refusals = new Map<PeerId, string>()
+  /** The members that {@link refuse} has shut out. */
+  readonly #shutOut = new Map<PeerId, ClusterError>()
   readonly #otherClusters: OtherClusters
   readonly #services: Services
   #members: ReadonlyMap<PeerId, Member> = new Map()
@@ -97,6 +99,7 @@ export class Network implements Rpc, AsyncDisposable {
       isMember: peer => this.#members.has(peer),
       method: name => this.#methods.get(name),
       channel: name => this.#channels.get(name),
+      refusalOf: peer => this.refusalOf(peer),
       refused: (peer, reason) => this.#refused(peer, reason),
       closed: link => this.#forget(link)
     }
@@ -138,7 +141,11 @@ export class Network implements Rpc, AsyncDisposable {
       throw unreachablePeer(null, 'this peer was stopped while it started')
     }
     this.#host = host
-    node.addEventListener('connection:open', ({ detail }) => this.#keepers.get(parsePeerId(detail.remotePeer.toString()))?.retryNow())
+    node.addEventListener('connection:open', ({ detail }) => {
+      const peer = parsePeerId(detail.remotePeer.toString())
+      this.#shutOut.delete(peer)
+      this.#keepers.get(peer)?.retryNow()
+    })
     const served = () => [...this.#inbound.values()].flatMap(links => [...links])
     this.#resources.use(new FailureDetector(this.#clock, { keepers: () => [...this.#keepers.values()], served }))
     const unnamed = this.#settings.bootstrap.filter(address => !hasId(address))
@@ -151,6 +158,22 @@ export class Network implements Rpc, AsyncDisposable {
     this.#clusterId = id
     for (const { link } of this.#keepers.values()) link?.sendHello(this.#hello())
     for (const links of this.#inbound.values()) for (const link of [...links]) link.checkCluster()
+  }
+
+  /**
+   * Ends the links with a member in both directions, and opens no others. The connection stays open. The next new connection with that
+   * member ends the refusal, because the member may have been restarted with another version.
+   */
+  refuse(peer: PeerId, refusal: ClusterError): void {
+    this.#shutOut.set(peer, refusal)
+    this.#refused(peer, refusal.message)
+    this.#keepers.get(peer)?.link?.close(refusal.message)
+    for (const link of [...(this.#inbound.get(peer) ?? [])]) link.close(refusal.message)
+  }
+
+  /** The error with which {@link refuse} has shut the member out, while that lasts. */
+  refusalOf(peer: PeerId): ClusterError | undefined {
+    return this.#shutOut.get(peer)
   }
 
   /**
@@ -341,6 +364,7 @@ export class Network implements Rpc, AsyncDisposable {
       log: this.#log,
       hello: () => this.#hello(),
       addresses: () => this.#addressesOf(peer),
+      refusal: () => this.refusalOf(peer),
       dialThroughRelay: async (peer, signal) => {
         if (this.#relay === undefined || !this.#members.has(peer)) throw unreachablePeer(peer, 'it is not a member')
         return this.#relay.reach(peer, signal)
@@ -394,6 +418,7 @@ export class Network implements Rpc, AsyncDisposable {
   #drop(peer: PeerId): void {
     this.#keepers.get(peer)?.end('it is not a member any more')
     this.#keepers.delete(peer)
+    this.#shutOut.delete(peer)
     this.#relay?.forget(peer)
     this.carrier.forget(peer)
     for (const link of [...(this.#inbound.get(peer) ?? [])]) link.end('it is not a member any more')

@@ -3,10 +3,11 @@
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { KuboIdentity, Multiaddr, PeerInfo, PeerLinks, PeerServices } from '../../src/types.ts'
+import type { KuboIdentity, Multiaddr, PeerId, PeerInfo, PeerLinks, PeerServices } from '../../src/types.ts'
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { empty, endpoint, typed } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
+import { refusalOfRelease } from './oldest-release.ts'
 
 export interface PeersParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -75,6 +76,12 @@ export class Peers {
       return { id, name, addresses, ...unknown, error: messageOf(error), ipfs: { id: null, addresses: [], error: '' } }
     }
   }
+}
+
+/** @throws ClusterError `refused` if the release of the member is too old; the errors of a call if it does not answer */
+export async function requireSupportedRelease(rpc: PeersParts['rpc'], peer: PeerId, options: Abortable): Promise<void> {
+  const refusal = refusalOfRelease(await peerInfoEndpoint.call(rpc, peer, null, options))
+  if (refusal !== undefined) throw refusal
 }
 
 const peerInfo = z.object({

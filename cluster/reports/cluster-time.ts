@@ -95,12 +95,11 @@ export class ClusterTime {
     return readings
   }
 
-  /** Peers of older versions do not report their time, so the clock of this peer is used for them. */
   #readingOf(peer: PeerId): ClockReading | undefined {
     const { self, monitor, isConnected, clock } = this.#parts
     if (peer === self) return { ms: clock.wallMs(), isLive: true }
-    const last = monitor.of(peer)
-    return last && { ms: clockOf(last) ?? clock.wallMs(), isLive: isConnected(peer) }
+    const ms = clockOf(monitor.of(peer))
+    return ms === undefined ? undefined : { ms, isLive: isConnected(peer) }
   }
 }
 
@@ -115,7 +114,7 @@ export function timeOfMajority(clocks: readonly (number | null)[]): number | nul
   return known[Math.floor(clocks.length / 2)] ?? null
 }
 
-/** What the clock of a member shows now. Old versions do not report it. */
+/** What the clock of a member shows now, or `undefined` if it has not reported. */
 export function clockOf(last: LastReport | undefined): number | undefined {
   return last?.report.wallMs === undefined ? undefined : last.report.wallMs + last.ageMs
 }

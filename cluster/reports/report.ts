@@ -1,6 +1,7 @@
 /**
  * The health report that a peer sends to the others, every few seconds and soon after a change. Optional fields are absent when they do not
- * apply, and in reports of older versions. Field names are part of the wire format. Features add fields by `report-section.ts`.
+ * apply. Some that every supported peer sends are optional too, so that the report of any release can be read, and an outdated sender
+ * refused. Field names are part of the wire format. Features add fields by `report-section.ts`.
  */
 import assert from 'node:assert/strict'
 import { decode, encode } from 'cborg'
@@ -275,7 +276,7 @@ const shape = z.object({
   arrivals: z.number().optional(),
   /** Log index up to which it has applied. */
   applied: z.number(),
-  /** Hash of its state at that index. Empty in reports of older versions. */
+  /** The hash of its state at that index. */
   stateHash: z.string().default('')
 })
 

@@ -8,6 +8,7 @@ import type { PeerId } from '../../src/types.ts'
 import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
 import { EtcdConsensus } from '../consensus/etcd/etcd-consensus.ts'
 import { RaftConsensus } from '../consensus/raft-consensus.ts'
+import { requireSupportedRelease } from '../peers/peer-info.ts'
 import { RemovalTime } from '../peers/removal-time.ts'
 import { whyNotReady } from '../peers/why-not-ready.ts'
 import type { Foundation } from './foundation.ts'
@@ -37,6 +38,7 @@ export function buildConsensus(foundation: Foundation, { onFatal }: { onFatal: (
     onFatal,
     random: (below: number) => randomInt(below),
     mayVote: () => later.parts.replacement.mayVote,
+    requireSupported: (peer: PeerId, options: Abortable) => requireSupportedRelease(network, peer, options),
     admissions: {
       admit: (peer: PeerId, token: Uint8Array, options: Abortable) => later.parts.invitations.admit(peer, token, options),
       objection: (peer: PeerId, options: { readonly isInvited: boolean }) => later.parts.invitations.objection(peer, options),

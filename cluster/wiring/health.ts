@@ -13,6 +13,7 @@ import { SentNotifications } from '../health/notifications/sent-notifications.ts
 import { majorityOf, overview, problems } from '../health/overview.ts'
 import type { Observed } from '../health/problems/problems.ts'
 import { blockingVoters, cannotWrite } from '../health/problems/write-problems.ts'
+import { refusalOfRelease } from '../peers/oldest-release.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import { Agreement } from '../reports/agreement.ts'
 import { isKuboUp, unavailabilityOf } from '../reports/availability.ts'
@@ -121,6 +122,8 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
       section.read()
     )
   const onReport = (peer: PeerId, received: Report) => {
+    const refusal = refusalOfRelease(received)
+    if (refusal !== undefined) return network.refuse(peer, refusal)
     monitor.receive(peer, received)
     agreement.compare(peer, received)
   }
@@ -136,6 +139,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
       outage: () => consensus.outage(),
       isConnected: peer => network.isConnected(peer),
       known: peer => (peer === self ? own : monitor.of(peer)),
+      refusalOf: peer => network.refusalOf(peer)?.message,
       pins: () => pinset.count,
       whyNotReady: whyNot,
       wayToPins: settings.wayToPins,

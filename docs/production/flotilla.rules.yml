@@ -28,6 +28,11 @@ groups:
         annotations:
           summary: 'A peer is not ready{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
+      - alert: FlotillaPeerOutdated
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="peer-outdated"}) > 120
+        annotations:
+          summary: 'A peer is refused, because its release is too old{{ with $labels.peer }} ({{ . }}){{ end }}'
+          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaNoLeader
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="no-leader"}) > 120
         annotations:
@@ -293,11 +298,6 @@ groups:
         annotations:
           summary: 'Another cluster has the same secret{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
-      - alert: FlotillaTokensUnknown
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code="tokens-unknown"}) > 120
-        annotations:
-          summary: 'The version of a peer does not support tokens{{ with $labels.peer }} ({{ . }}){{ end }}'
-          description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaConfigIgnored
         expr: max without (instance, pod) (flotilla_problem_age_seconds{code="config-ignored"}) > 120
         annotations:
@@ -349,7 +349,7 @@ groups:
           summary: 'A Kubo cannot be dialled from the internet{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'
       - alert: FlotillaProblem
-        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|no-leader|changes-stalled|disk-hung|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|holders-unreachable|peer-unreachable|kubo-unreachable|kubo-lacks-swarm-key|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|auto-gc-blocked|kubo-full|peer-lagging|disk-slow|peers-not-connected|peers-relayed|kubos-relayed|clock-wrong|certificate-expiring|token-expiring|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|kubo-needs-restart|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|kubo-import-differs|pins-not-imported|no-secret|two-secrets|other-cluster|tokens-unknown|config-ignored|kubo-shared|too-few-members|too-few-peers-for-pins|pins-cannot-move|pins-not-spread|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
+        expr: max without (instance, pod) (flotilla_problem_age_seconds{code!~"removed|state-differs|pins-lost-everywhere|mass-removal|not-ready|peer-outdated|no-leader|changes-stalled|disk-hung|log-entry-skipped|etcd-full|etcd-member-unusable|etcd-unsupported|holders-unreachable|peer-unreachable|kubo-unreachable|kubo-lacks-swarm-key|kubo-cannot-pin|kubo-blocked|pins-unreadable|denied-content-kept|takedown-pending|pins-failed|auto-gc-blocked|kubo-full|peer-lagging|disk-slow|peers-not-connected|peers-relayed|kubos-relayed|clock-wrong|certificate-expiring|token-expiring|name-expiring|name-taken-over|name-unresolved|name-without-content|name-behind-source|pins-lost|pin-checks-refused|kubo-outdated|kubo-serves-no-blocks|kubo-needs-restart|ipfs-proxy-broken|gateway-broken|block-index-stuck|backups-stopped|backup-failed|backup-damaged|backup-incomplete|notices-undelivered|unexpected-error|disk-nearly-full|kubo-nearly-full|kubo-import-differs|pins-not-imported|no-secret|two-secrets|other-cluster|config-ignored|kubo-shared|too-few-members|too-few-peers-for-pins|pins-cannot-move|pins-not-spread|kubos-not-connected|kubo-cannot-announce|kubo-announces-late|kubo-not-dialable"}) > 120
         annotations:
           summary: 'There is a problem: {{ $labels.code }}{{ with $labels.peer }} ({{ . }}){{ end }}'
           description: '"flotilla health" says why, and what to do.'

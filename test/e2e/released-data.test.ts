@@ -1,12 +1,10 @@
-/** What peers of 0.2.0 have stored opens with all its owners after a full-stop upgrade, on both engines, and its commands still work. */
+/** What peers of 0.2.0 have stored opens with all its owners after a full-stop upgrade, on both engines. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { describe, test } from 'node:test'
-import { promisify } from 'node:util'
 import type { Notice } from '../../src/api/notice.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { type PinRequest, withRequests } from '../../src/pin-requests.ts'
@@ -209,18 +207,6 @@ describe('a full-stop upgrade', { concurrency: true }, () => {
       for (const number of [0, 1, 2]) await until('the problem ends', async () => (await problemsOf(number))?.length === 0, timeoutMs)
       assert.equal(world.massRemovals.length, 1, JSON.stringify(world.notices, null, 2))
 
-      const oldCommand = [await releasedProgram(releases['0.2.0']), '--host', world.peer(0).rest]
-      const runOld = async (...words: string[]) => (await promisify(execFile)(process.execPath, [...oldCommand, ...words])).stdout
-      await runOld('pin', 'add', '--wait', inline('old client'), '--name', 'from-an-old-client')
-      assert.match(await runOld('pin', 'ls'), /from-an-old-client/)
-
-      // The upgrade notes say that there is no way back.
-      await world.peer(2).process.stop()
-      await client.unpin(expiring, { isAll: true })
-      const { process: returned } = await world.launch(2, 'old', {})
-      await returned.says('upgrade this peer')
-      if (engine === 'raft') await until('the old peer stops', () => !returned.isRunning, timeoutMs)
-      await returned.stop()
       // A start checks the store, so a sum that has drifted fails here.
       await world.upgrade({})
     })

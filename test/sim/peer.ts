@@ -206,6 +206,7 @@ export class SimPeer implements Endpoint {
         origin: [random.next(), random.next()].map(half => half.toString(16).padStart(8, '0')).join(''),
         admissions: { admit: async () => {}, objection: () => undefined, readmission: () => 'refused' },
         mayVote: () => true,
+        requireSupported: async () => {},
         onFatal: error => this.#stopped(life, error),
         createCore: (settings, restored) => {
           this.#core = new WatchedRaft({ ...settings, ...plan.limits, trace: this.#world.transitions }, restored, this.#watcher(life))

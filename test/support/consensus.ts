@@ -131,6 +131,7 @@ export class TestPeers implements AsyncDisposable {
         origin,
         admissions: invitations,
         mayVote: () => true,
+        requireSupported: async () => {},
         onFatal: error => this.fatal.push(error)
       },
       {

@@ -58,6 +58,8 @@ export class MemoryIo implements PeerIo {
       setClusterId: (clusterId: string) => void this.#clusterIds.set(id, clusterId),
       clusterOf: (peer: PeerId) => this.#clusterIds.get(peer) ?? null,
       useSecrets: () => {},
+      refuse: () => {},
+      refusalOf: () => undefined,
       resolve: async (address: Multiaddr) => [address],
       dialAny: async (address: Multiaddr) => parsePeerId(address.replace(/.*\/p2p\//, '')),
       serveSockets: async () => new AsyncDisposableStack(),

@@ -2,7 +2,7 @@
 
 import { type ReplicationChange, type ReplicationOutcome, replicationPinsMax, type SelectedPin } from '../../../src/api/replication.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, isFault, refused } from '../../../src/errors.ts'
+import { ClusterError, refused } from '../../../src/errors.ts'
 import { listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { counted } from '../../../src/text/counted.ts'

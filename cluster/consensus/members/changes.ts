@@ -33,6 +33,8 @@ export interface MemberChangesParts extends Pick<DriverParts, 'storage' | 'rpc' 
   readonly driver: Driver
   readonly clusterId: () => string
   readonly admissions: PeerAdmissions
+  /** Asks a member for its version. @throws ClusterError `refused` if this peer is going to refuse that member */
+  readonly requireSupported: (peer: PeerId, options: Abortable) => Promise<void>
 }
 
 /** A membership request on its way to the leader. */
@@ -215,6 +217,8 @@ export class MemberChanges {
         }, signal)
         return null
       case promote:
+        // A voter that is refused afterwards would raise the majority, which stops a cluster of one.
+        await this.#parts.requireSupported(member.id, { signal })
         await this.#change(present => {
           this.#requireCaughtUp(member.id)
           return withRole(present, member.id, 'voter')

@@ -1,7 +1,6 @@
 /** Finds the copies that contain a block, in the indexes of all members. Their pages are in the same order, so they are merged, not collected. */
 
 import { z } from 'zod'
-import { isFault } from '../../../src/errors.ts'
 import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'

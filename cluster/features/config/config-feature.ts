@@ -47,10 +47,7 @@ export function buildConfig(core: Core): ConfigFeature {
     awaitPolicy: options => awaitPolicy({ consensus, hasState: () => engine.consensus.hasState, clock, log }, options),
     health: {
       sections: [configSection.from(report)],
-      problems: ({ peers, answering, checkEach }) => [
-        ...checkEach(answering, ignoredSettings),
-        ...tooFewMembers(peers.length, policy())
-      ],
+      problems: ({ peers, answering, checkEach }) => [...checkEach(answering, ignoredSettings), ...tooFewMembers(peers.length, policy())],
       notes: () => [...policyNotes(members(), settings, current().stored), ...loginNotes(members()), ...guard.expiryNotes()]
     },
     start: () => calls.start(),

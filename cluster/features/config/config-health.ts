@@ -35,10 +35,10 @@ export function loginNotes(members: readonly MemberConfig[]): readonly string[] 
 
 /** Detects a member that does not know a key or a value which a later version has set for the cluster. */
 export const ignoredSettings: PeerCheck = ({ id, name }, report) => {
-    const ignored = configSection.of(report)?.ignored ?? []
-    if (ignored.length === 0) return []
-    const what = `${name} has version ${report.version}, which ignores what is set for the cluster in ${ignored.join(', ')}`
-    return detected('config-ignored', ofPeer(id, 'act'), what, 'upgrade it')
+  const ignored = configSection.of(report)?.ignored ?? []
+  if (ignored.length === 0) return []
+  const what = `${name} has version ${report.version}, which ignores what is set for the cluster in ${ignored.join(', ')}`
+  return detected('config-ignored', ofPeer(id, 'act'), what, 'upgrade it')
 }
 
 export function tooFewMembers(members: number, { replicationMin = -1 }: Partial<Policy>): readonly DetectedProblem[] {

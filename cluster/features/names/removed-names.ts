@@ -5,7 +5,7 @@
 import { encode } from 'cborg'
 import { z } from 'zod'
 import type { Scoped, Signed } from '../../../src/api/call-options.ts'
-import { ClusterError, isFault } from '../../../src/errors.ts'
+import { ClusterError } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { RowWriter } from '../../peers/row-writer.ts'

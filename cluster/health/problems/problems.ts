@@ -42,6 +42,8 @@ export interface Observed {
   readonly outage: () => Outage
   readonly isConnected: (peer: PeerId) => boolean
   readonly known: (peer: PeerId) => LastReport | undefined
+  /** Why this peer refuses a member whose release is too old, and how to upgrade it. */
+  readonly refusalOf: (peer: PeerId) => string | undefined
   readonly pins: () => number
   /** Why this peer is not ready. Called only in that case. */
   readonly whyNotReady: () => string
@@ -88,6 +90,7 @@ function coreProblems(observed: Observed, view: HealthView): readonly DetectedPr
     ...(consensus.problems ?? []).map(text => detectedIn('log-entry-skipped', { about: text, urgency: 'act' }, text)),
     ...(consensus.limitation === undefined ? [] : [detectedIn('etcd-full', { urgency: 'act' }, consensus.limitation)]),
     ...etcdProblems(answering, reportOf),
+    ...outdatedPeers(peers, observed),
     ...unreachablePeers(view, observed),
     ...unreachableKubos(peers, observed, leader?.restoring),
     ...checkEach(answering, failingKubo),
@@ -169,6 +172,13 @@ function unavailable({ isReady, isAvailable }: ConsensusStatus, { self, whyNotRe
   const figures = { voters: voters.length, voters_reached: voters.length - missing.length }
   const text = `${what}, so pins cannot be changed: ${why}. Reads still work, but may be out of date.`
   return [detectedIn('no-leader', { urgency: isTransient ? 'mending' : 'act', peers: missing, figures }, text)]
+}
+
+function outdatedPeers(peers: Peers, { refusalOf }: Observed): DetectedProblem[] {
+  return peers.flatMap(({ id }) => {
+    const refusal = refusalOf(id)
+    return refusal === undefined ? [] : detectedIn('peer-outdated', ofPeer(id, 'act'), `${refusal}.`)
+  })
 }
 
 function unreachablePeers(view: HealthView, observed: Observed): DetectedProblem[] {

@@ -2,7 +2,6 @@
 
 import type { TrashedRequest } from '../../../src/api/trash.ts'
 import { ClusterError, isFault, messageOf, refused } from '../../../src/errors.ts'
-import { hasRequests, optionsOf } from '../../../src/pin-requests.ts'
 import { plural, sanitize } from '../../../src/status/format.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { asSentence, toast, tryChange } from './components.ts'
@@ -80,7 +79,9 @@ async function offerUndo(removed: readonly Pin[], { text, isLasting, onDone }: O
   }
   if (entries.length === requests.length) return toast(text, () => void undo(entries).then(onDone), { isLasting })
   // Somebody has emptied the trash, or has restored from it, since the removal.
-  toast(`${text} The trash has ${entries.length} of ${plural(requests.length, 'request')}, so there is no Undo.`, undefined, { isLasting: true })
+  toast(`${text} The trash has ${entries.length} of ${plural(requests.length, 'request')}, so there is no Undo.`, undefined, {
+    isLasting: true
+  })
 }
 
 /**

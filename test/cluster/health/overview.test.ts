@@ -71,6 +71,7 @@ function observed({
     isConnected,
     outage: () => new Reach({ self: a, isConnected }, () => members).outage(),
     known: id => ({ report: reports[id] ?? report(), ageMs }),
+    refusalOf: () => undefined,
     pins: () => count,
     whyNotReady: () => 'this peer is catching up: 3 of 12 changes are here',
     wayToPins,

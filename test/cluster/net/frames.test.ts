@@ -170,6 +170,7 @@ test('a serving end survives any bytes: it serves, or breaks the stream off', as
         services: {
           hello: () => hello,
           isMember: () => true,
+          refusalOf: () => undefined,
           method: name =>
             ({
               echo: { handler: async (_from: unknown, payload: Uint8Array) => payload, isOpen: false },

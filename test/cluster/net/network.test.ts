@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { ClusterError, isFault } from '../../../src/errors.ts'
+import { ClusterError, isFault, refused } from '../../../src/errors.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { introduce, memberOf, openNetwork, placeOf, secret } from '../../support/network.ts'
@@ -197,6 +197,26 @@ test('peers of two clusters with one secret refuse each other, whichever of them
   await assert.rejects(a.call(b.self, 'echo', nothing), isWrong)
   await assert.rejects(b.call(a.self, 'open', nothing), isWrong)
   assert.equal(a.send(b.self, 'news', nothing), false)
+})
+
+test('a refused member has no link in either direction, and both sides learn why', async () => {
+  await using a = await openNetwork({ cluster: 'one' })
+  await using b = await openNetwork({ cluster: 'one' })
+  introduce(a, b)
+  await a.call(b.self, 'echo', nothing)
+  await b.call(a.self, 'echo', nothing)
+
+  // If both have dialled, the second connection may open late, and end the refusal. The next report then renews it, as here.
+  const refusalAtB = () => {
+    if (a.refusalOf(b.self) === undefined) a.refuse(b.self, refused('b is too old'))
+    return b.call(a.self, 'echo', nothing).then(
+      () => false,
+      error => isFault(error, 'refused') && /run the same release on both/.test(error.message)
+    )
+  }
+  await until('b is told', refusalAtB)
+  await assert.rejects(a.call(b.self, 'echo', nothing), { code: 'refused', message: 'b is too old' })
+  assert.deepEqual([a.isConnected(b.self), b.isConnected(a.self)], [false, false])
 })
 
 test('a newcomer without a cluster may ask, and its links are judged again when it has joined one', async () => {

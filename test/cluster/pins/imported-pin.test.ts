@@ -1,8 +1,5 @@
 /** What an import makes of pins that exist, through the REST API and the command. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { createServer, request } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { pinFromJson } from '../../../src/api/json/pins.ts'
 import { exportLine } from '../../../src/pin-files/lines.ts'
@@ -122,4 +119,3 @@ test("a line changes the request of its name's owner, and no other", async () =>
     ['before', { b: '2' }]
   ])
 })
-

@@ -319,7 +319,10 @@ test('a route that ipfs-cluster lacks is distinguished from a missing pin', asyn
   await using client = new FlotillaClient({ address: server.url })
   await assert.rejects(Array.fromAsync(client.follow(testCid(1))), error => isFault(error, 'older_peers'))
   await assert.rejects(client.allocation(testCid(1)), error => isFault(error, 'not_pinned'))
-  await assert.rejects(client.overview(), { code: 'older_peers', message: /does not know this call: upgrade it, or check whether ipfs-cluster/ })
+  await assert.rejects(client.overview(), {
+    code: 'older_peers',
+    message: /does not know this call: upgrade it, or check whether ipfs-cluster/
+  })
 })
 
 test('an empty owner is refused, because it would select all pins', async () => {
