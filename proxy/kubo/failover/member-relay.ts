@@ -183,9 +183,7 @@ export class MemberRelay implements Disposable {
       try {
         using held = new DisposableStack()
         const answer = held.use(await this.#send(member, { ...request, relay }))
-        const sentMs = performance.now()
         const { status } = await answer.head()
-        if (request.isForHolder) this.#parts.cluster.recordAnswer(member, performance.now() - sentMs)
         if (!memberFailures.includes(status)) {
           held.move()
           return answer
