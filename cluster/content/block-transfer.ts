@@ -64,7 +64,10 @@ export const transfersMax = 16
 export const silentMs = 60_000
 /** A member that is reported as down gets only this long for its next block. It is still asked, because the report may be out of date. */
 const downSilenceMs = 2_000
-/** A member is far if an empty call takes longer than this. That is four round trips. */
+/**
+ * A member is far if an empty call takes longer than this. That is four round trips. `Distances` is not asked, because it keeps the shortest
+ * round trip of a connection, and a stream also helps on a link that has become slow since.
+ */
 const farMs = 100
 const probedMax = 5
 

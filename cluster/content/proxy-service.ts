@@ -39,7 +39,7 @@ export interface ProxyServiceParts
   /** The other members that are alive. */
   readonly others: () => readonly OtherMember[]
   readonly guard: Pick<SwarmGuard, 'requireSubstitute' | 'refusal'>
-  readonly holders: Pick<ReadHolders, 'of' | 'recordAnswer'>
+  readonly holders: Pick<ReadHolders, 'of'>
   readonly isOwnKuboHashing: () => boolean
   /** `undefined` if the proxy has another Kubo than this peer. Its pins and its space are unknown, so all reads pass to it. */
   readonly reads: Pick<ReadPermits, 'hasCopies' | 'admit'> | undefined
@@ -93,10 +93,6 @@ export class ProxyService implements FailoverApi {
 
   async holdersForRead(paths: readonly string[], options: HolderSearch): Promise<readonly PeerId[]> {
     return this.#parts.reads ? this.#parts.holders.of(paths, options) : []
-  }
-
-  recordAnswer(holder: PeerId, tookMs: number): void {
-    this.#parts.holders.recordAnswer(holder, tookMs)
   }
 
   async admitRead(paths: readonly string[], options?: { readonly canBeOffline?: boolean }): Promise<ReadPermit | undefined> {

@@ -6,13 +6,13 @@
  */
 import type { ContentApi } from '../../src/api/gateway.ts'
 import type { HolderSearch } from '../../src/api/proxy-failover.ts'
-import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { versionsOf } from '../../src/text/codec.ts'
 import { rootCidOf } from '../../src/text/ipfs-path.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { ReadPermits } from '../admission/read-permits.ts'
 import type { Denylist } from '../kubo/denylist.ts'
+import type { Distances } from '../net/distances.ts'
 import type { Pinset } from '../state/pinset.ts'
 
 export interface ReadHoldersParts extends Pick<ContentApi, 'self' | 'locate' | 'isDenied'> {
@@ -21,7 +21,7 @@ export interface ReadHoldersParts extends Pick<ContentApi, 'self' | 'locate' | '
   readonly denylist: Pick<Denylist, 'allows'>
   /** Whether a member's Kubo is known to hash each block that it reads. */
   readonly hashesOnRead: (member: PeerId) => boolean
-  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly distances: Pick<Distances, 'isDistant'>
 }
 
 interface ReadHoldersSettings {
@@ -32,17 +32,10 @@ interface ReadHoldersSettings {
 /** After this time, this peer's Kubo answers. */
 const chooseMs = 2_000
 const pathsMax = 16
-/**
- * A member is distant if none of several answers has begun within `answerMs`. A busy machine is slow only now and then. After `againMs` a
- * read goes to that member again, which measures it.
- */
-const distant = { answerMs: 50, answers: 16, againMs: 600_000 } as const
 
 export class ReadHolders {
   readonly #parts: ReadHoldersParts
   readonly #settings: ReadHoldersSettings
-  /** One for each member that was ever asked. */
-  readonly #answers = new Map<PeerId, { readonly count: number; readonly fastestMs: number; readonly lastAtMs: number }>()
 
   constructor(parts: ReadHoldersParts, settings: ReadHoldersSettings) {
     this.#parts = parts
@@ -56,13 +49,8 @@ export class ReadHolders {
     return await unlessAborted(this.#choose(paths, { canBeContinued, signal: limit.signal }), limit.signal).catch(() => [])
   }
 
-  recordAnswer(member: PeerId, tookMs: number): void {
-    const { count = 0, fastestMs = tookMs } = this.#answers.get(member) ?? {}
-    this.#answers.set(member, { count: count + 1, fastestMs: Math.min(fastestMs, tookMs), lastAtMs: this.#parts.clock.monotonicMs() })
-  }
-
   async #choose(paths: readonly string[], { canBeContinued, signal }: HolderSearch): Promise<readonly PeerId[]> {
-    const { self, reads, denylist, hashesOnRead } = this.#parts
+    const { self, reads, denylist, hashesOnRead, distances } = this.#parts
     if (!this.#settings.readsFromHolders && !(await reads.hasReached('short'))) return []
     const mayCache = !(await reads.hasReached('crowded'))
     const hasRoom = mayCache || !(await reads.hasReached('nearly full'))
@@ -72,7 +60,7 @@ export class ReadHolders {
     // Bitswap hashes each block, and nothing hashes the answer of a holder.
     const hashing = complete.filter(hashesOnRead)
     const holders = hasRoom || complete.includes(self) ? hashing : complete
-    const near = holders.filter(peer => !this.#isDistant(peer))
+    const near = holders.filter(peer => !distances.isDistant(peer))
     if (holders.length === 0 || holders.includes(self) || (mayCache && near.length === 0)) return []
     // Only this Kubo knows its denylist, and it refuses a path in its own words.
     const areAllowed = await Promise.all(paths.map(path => denylist.allows(path, { signal })))
@@ -91,11 +79,5 @@ export class ReadHolders {
   async #isPin(root: Cid): Promise<boolean> {
     for (const cid of versionsOf(root)) if ((await this.#parts.pinset.get(cid)) !== undefined) return true
     return false
-  }
-
-  #isDistant(member: PeerId): boolean {
-    const known = this.#answers.get(member)
-    if (known === undefined || this.#parts.clock.monotonicMs() - known.lastAtMs > distant.againMs) return false
-    return known.count >= distant.answers && known.fastestMs >= distant.answerMs
   }
 }

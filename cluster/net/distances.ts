@@ -1,4 +1,7 @@
-/** Tells the members in the same place from distant ones. It measures a new connection, and later only while it is asked, so an idle peer makes no calls. */
+/**
+ * The distance to each member, as the shortest round trip of a ping on the present connection. A new connection is measured at once. Later a
+ * member is pinged only while its distance is asked for and it is not known to be near, so an idle peer makes no calls.
+ */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Tasks } from '../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -9,10 +12,12 @@ const ping = endpoint('peer/ping', { request: empty, response: empty, timeoutMs:
 
 /** A member is near once it has answered this quickly. A busy machine is slow only now and then. */
 const nearMs = 10
-/** The pause after a slower answer, as a multiple of its time. */
+/** A member is distant if it has answered this many pings, and none of them within this time. */
+const distant = { pings: 8, ms: 50 } as const
+/** The pause after an answer that was slower than `nearMs`, as a multiple of its time. */
 const pauseFactor = 20
 const pauseAfterErrorMs = 10_000
-/** Chances to ping a new connection. They outlast `pauseAfterErrorMs`, because a member that is still starting fails the first ping. */
+/** A new connection has this many chances to be pinged. They outlast `pauseAfterErrorMs`, because a member that is still starting fails the first ping. */
 const firstPings = { count: 15, intervalMs: 1_000 } as const
 
 export interface DistancesParts {
@@ -21,12 +26,19 @@ export interface DistancesParts {
   readonly tasks: Pick<Tasks, 'run'>
 }
 
+interface Measurement {
+  /** The shortest round trip. It is absent until a ping was answered. */
+  leastMs?: number
+  answers: number
+  /** The earliest time of the next ping, on the monotonic clock. */
+  nextMs: number
+}
+
 export class Distances {
   readonly #rpc: Rpc
   readonly #clock: DistancesParts['clock']
   readonly #tasks: DistancesParts['tasks']
-  /** For the present connection to each member. `nextMs` is the earliest time of the next ping. */
-  readonly #known = new Map<PeerId, { isNear: boolean; nextMs: number }>()
+  readonly #measurements = new Map<PeerId, Measurement>()
 
   constructor({ rpc, clock, tasks }: DistancesParts) {
     this.#rpc = rpc
@@ -37,20 +49,29 @@ export class Distances {
   start(): Disposable {
     ping.serve(this.#rpc, () => null)
     return this.#rpc.onConnection((peer, isUp) => {
-      this.#known.delete(peer)
+      this.#measurements.delete(peer)
       if (isUp) this.#tasks.run('distance of a member', signal => this.#measureNew(peer, signal))
     })
   }
 
-  /** `false` until a ping has shown it. */
-  isNear(peer: PeerId): boolean {
-    const known = this.#known.get(peer) ?? { isNear: false, nextMs: Number.NEGATIVE_INFINITY }
-    this.#known.set(peer, known)
-    if (!known.isNear && this.#clock.monotonicMs() >= known.nextMs && this.#rpc.isConnected(peer)) void this.#measure(peer, known)
-    return known.isNear
+  /** The shortest round trip so far, or `undefined` until a ping was answered. Asking may start another ping. */
+  roundTripMs(peer: PeerId): number | undefined {
+    const known = this.#measurements.getOrInsert(peer, { answers: 0, nextMs: Number.NEGATIVE_INFINITY })
+    if (this.#clock.monotonicMs() >= known.nextMs && this.#rpc.isConnected(peer)) void this.#measure(peer, known)
+    return known.leastMs
   }
 
-  /** Members that are away do not count. */
+  /** Whether a ping has shown that the member is in the same place. */
+  isNear(peer: PeerId): boolean {
+    return (this.roundTripMs(peer) ?? nearMs) < nearMs
+  }
+
+  /** Whether several pings have shown that the member is far away. A member can be neither near nor distant. */
+  isDistant(peer: PeerId): boolean {
+    return (this.roundTripMs(peer) ?? 0) >= distant.ms && (this.#measurements.get(peer)?.answers ?? 0) >= distant.pings
+  }
+
+  /** Whether all connected members are near. */
   areNear(members: readonly PeerId[]): boolean {
     return members.every(peer => peer === this.#rpc.self || !this.#rpc.isConnected(peer) || this.isNear(peer))
   }
@@ -63,13 +84,19 @@ export class Distances {
     }
   }
 
-  /** Never rejects. */
-  async #measure(peer: PeerId, known: { isNear: boolean; nextMs: number }): Promise<void> {
+  /** Pings the member once, and sets the time of the next ping. It never rejects. */
+  async #measure(peer: PeerId, known: Measurement): Promise<void> {
     known.nextMs = Number.POSITIVE_INFINITY
     const startMs = this.#clock.monotonicMs()
     const hasAnswered = (await ping.callOr(this.#rpc, peer, null, { fallback: () => undefined })) === null
     const endMs = this.#clock.monotonicMs()
-    known.isNear = hasAnswered && endMs - startMs < nearMs
-    known.nextMs = endMs + (hasAnswered ? pauseFactor * (endMs - startMs) : pauseAfterErrorMs)
+    if (!hasAnswered) {
+      known.nextMs = endMs + pauseAfterErrorMs
+      return
+    }
+    const tookMs = endMs - startMs
+    known.answers++
+    known.leastMs = Math.min(known.leastMs ?? tookMs, tookMs)
+    if (tookMs >= nearMs) known.nextMs = endMs + pauseFactor * tookMs
   }
 }

@@ -14,7 +14,7 @@ const copied = z.object({
   /** Those bytes that it has had to fetch. */
   fetchedBytes: z.number(),
   hasSenderFailed: z.boolean(),
-  /** At the receiver. The rest of the call's time is a round trip. */
+  /** COMPAT(0.8.0): its peers require the time that the receiver took, from which they calculate the round trip. */
   tookMs: z.number()
 })
 

@@ -6,6 +6,7 @@ import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifeti
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
+import type { Distances } from '../net/distances.ts'
 import type { Caller } from '../net/endpoint.ts'
 import type { Candidate } from '../placement/allocator.ts'
 import { unavailabilityOf } from '../reports/availability.ts'
@@ -15,6 +16,7 @@ import { type Hop, hopsMax, Schedule } from './schedule.ts'
 export interface PipelineParts {
   readonly rpc: Caller
   readonly candidates: () => readonly Candidate[]
+  readonly distances: Pick<Distances, 'roundTripMs'>
   readonly tasks: Pick<Tasks, 'run' | 'signal'>
   readonly clock: Clock
   readonly log: Log
@@ -45,7 +47,7 @@ export class Pipeline {
   readonly #schedule: Schedule
   readonly #stop: AbortScope
   readonly #ticker: Disposable
-  readonly #receivers = new Map<PeerId, Received & { untilMs: number; roundTripMs?: number; root?: Cid }>()
+  readonly #receivers = new Map<PeerId, Received & { untilMs: number; root?: Cid }>()
   /** They do not come back, so that a holder goes on with `pin/add`. */
   readonly #failed = new Set<PeerId>()
   readonly #hops = new Map<Hop, AbortScope>()
@@ -204,8 +206,8 @@ export class Pipeline {
   }
 
   /** Blocks that the source itself lacks are left to `pin/add`. */
-  #onCopied(hop: Hop, { blocks, bytes, fetchedBytes, hasSenderFailed, tookMs }: Copied): void {
-    const { rpc, clock } = this.#parts
+  #onCopied(hop: Hop, { blocks, bytes, fetchedBytes, hasSenderFailed }: Copied): void {
+    const { rpc, distances, clock } = this.#parts
     if (hasSenderFailed) return this.#onSenderFailed(hop)
     if (blocks < hop.batch.cids.length && hop.from !== rpc.self) return this.#schedule.retry(hop, 'sender lacks blocks')
     this.#schedule.complete(hop, fetchedBytes >= batchBytes / 2 ? clock.monotonicMs() - hop.startMs : undefined)
@@ -214,8 +216,7 @@ export class Pipeline {
     if (receiver === undefined) return
     receiver.nodes += blocks
     receiver.bytes += bytes
-    receiver.roundTripMs = Math.min(receiver.roundTripMs ?? Number.POSITIVE_INFINITY, clock.monotonicMs() - hop.startMs - tookMs)
-    const farthestMs = Math.max(0, ...this.#receivers.values().map(({ roundTripMs = 0 }) => roundTripMs))
+    const farthestMs = Math.max(0, ...this.#receivers.keys().map(peer => distances.roundTripMs(peer) ?? 0))
     this.#schedule.window = Math.min(hopsMax.far, hopsMax.near + Math.floor(farthestMs / roundTripMsPerHop))
   }
 

@@ -17,7 +17,8 @@ import type { PeersParts } from './peers.ts'
 
 export type ContentParts = ReturnType<typeof buildContent>
 
-export function buildContent(lower: LowerLayers, { roster }: PeersParts, admission: AdmissionParts) {
+export function buildContent(lower: LowerLayers, peers: PeersParts, admission: AdmissionParts) {
+  const { roster } = peers
   const { gate, swarm: guard } = admission
   const { self, pinset, network, agreed, ipfs, clock, opened, tasks } = lower
   const { batches, replacer } = ipfs.kubo
@@ -89,12 +90,12 @@ export function buildContent(lower: LowerLayers, { roster }: PeersParts, admissi
     clock
   })
   failedReads.start()
-  return { blocks, kubos, cache, memberBlocks, failedReads, failover: buildProxyService(lower, roster, admission) }
+  return { blocks, kubos, cache, memberBlocks, failedReads, failover: buildProxyService(lower, peers, admission) }
 }
 
 function buildProxyService(
   { self, settings, pinset, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
-  roster: PeersParts['roster'],
+  { roster, distances }: PeersParts,
   { gate, swarm: guard, reads }: AdmissionParts
 ): ProxyService {
   const others = (): readonly OtherMember[] =>
@@ -106,7 +107,7 @@ function buildProxyService(
   const locate: ProxyServiceParts['locate'] = (cid, options) => features.parts.hooks.locate(cid, options)
   const { hashesOnRead } = ipfs
   const { denylist } = ipfs.kubo
-  const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, denylist, hashesOnRead, clock }, settings)
+  const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, denylist, hashesOnRead, distances }, settings)
   return new ProxyService({
     carrier: network.carrier,
     rpc: network,

@@ -30,7 +30,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
   const { kubo, isRecorded } = ipfs
   const { isDenied } = admission.gate
   const shared = { rpc, kubo, cache: content.cache, candidates: peers.candidates, isDenied, clock, log }
-  const source = new PipelineSource({ ...shared, localBlocks: kubo.localBlocks, isRecorded, tasks })
+  const source = new PipelineSource({ ...shared, localBlocks: kubo.localBlocks, distances: peers.distances, isRecorded, tasks })
   const receiver = new PipelineReceiver({
     ...shared,
     kubos: content.kubos,

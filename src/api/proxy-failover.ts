@@ -42,9 +42,6 @@ export interface FailoverApi extends ReadAdmission {
    */
   holdersForRead(paths: readonly string[], options: HolderSearch): Promise<readonly PeerId[]>
 
-  /** Notes how long a holder took until its answer began, which shows whether it is distant. */
-  recordAnswer(holder: PeerId, tookMs: number): void
-
   /** The other members that can take a copy now, the one with the most free space first. */
   membersForUpload(): readonly PeerId[]
 

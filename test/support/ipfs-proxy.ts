@@ -97,7 +97,6 @@ export function clusterOf(...members: readonly ScriptedKubo[]): FailoverApi {
     membersForRead: async () => ids,
     hasCopies: async () => false,
     holdersForRead: async () => ids,
-    recordAnswer() {},
     admitRead: async () => undefined,
     membersForUpload: () => ids,
     connect: async member => connect(Number(member), '127.0.0.1'),

@@ -3,14 +3,13 @@ import { test } from 'node:test'
 import { ReadHolders, type ReadHoldersParts } from '../../../cluster/content/read-holders.ts'
 import type { Threshold } from '../../../cluster/reports/member-space.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
-import { ManualClock } from '../../support/manual-clock.ts'
 
 const pin = 'QmZULkCELmmk5XNfCgTnCyFgAVxBRBXyDHGGMVoLFLiXEN'
 const inner = 'QmecJwFibVave94QgR1xsvHAdoz6RwTbY1aN7XJpfAUXR2'
 const [self, a, b, unfinished] = ['self', 'a', 'b', 'unfinished'] as [PeerId, PeerId, PeerId, PeerId]
 
 function open({ readsFromHolders = true, ...parts }: Partial<ReadHoldersParts> & { readonly readsFromHolders?: boolean } = {}) {
-  const clock = new ManualClock()
+  const distant = new Set<PeerId>()
   const reached: Threshold[] = []
   const holders = new ReadHolders(
     {
@@ -24,12 +23,12 @@ function open({ readsFromHolders = true, ...parts }: Partial<ReadHoldersParts> &
       reads: { hasReached: async threshold => reached.includes(threshold) },
       denylist: { allows: async () => true },
       hashesOnRead: () => true,
-      clock,
+      distances: { isDistant: member => distant.has(member) },
       ...parts
     },
     { readsFromHolders }
   )
-  return { holders, reached, clock, of: (...paths: string[]) => holders.of(paths, {}) }
+  return { holders, reached, distant, of: (...paths: string[]) => holders.of(paths, {}) }
 }
 
 test('only holders with complete copies answer, and without the setting only for a member that is short of space', async () => {
@@ -49,20 +48,13 @@ test('a CID that is no root is looked up only once crowded', async () => {
 })
 
 test('near holders come first, and the pins of distant ones are cached while there is room', async () => {
-  const { of, holders, reached, clock } = open()
-  const answerSlowly = (member: PeerId, count: number) => Array.from({ length: count }, () => holders.recordAnswer(member, 200))
-  answerSlowly(a, 16)
-  answerSlowly(b, 15)
+  const { of, reached, distant } = open()
+  distant.add(a)
   assert.deepEqual(await of(pin), [b, a])
-  answerSlowly(b, 1)
+  distant.add(b)
   assert.deepEqual(await of(pin), [])
   reached.push('crowded')
   assert.deepEqual(await of(pin), [a, b])
-  reached.pop()
-  await clock.advance(600_001)
-  holders.recordAnswer(b, 5)
-  answerSlowly(a, 1)
-  assert.deepEqual(await of(pin), [b, a])
 })
 
 test('until this member is nearly full, only holders that hash on read answer, and only what another Kubo can continue', async () => {

@@ -33,7 +33,7 @@ function world(roundTripMs: number) {
     }
     return distances.areNear([other])
   }
-  return { link, clock, isNearInTheEnd }
+  return { link, clock, distances, isNearInTheEnd }
 }
 
 test('a member is near after one quick answer, until its connection changes', async () => {
@@ -61,6 +61,23 @@ test('a new connection is measured before the load begins, also if the member wa
   await clock.advance(20_000)
   link.roundTripMs = 30
   assert.deepEqual([await isNearInTheEnd(), link.pings], [true, 2])
+})
+
+test('a member is distant only after several slow answers, and one quick answer ends that', async () => {
+  const { link, clock, distances } = world(80)
+  const isDistantAfter = async (pings: number) => {
+    while (link.pings < pings) {
+      distances.isDistant(other)
+      await clock.advance(100)
+    }
+    return distances.isDistant(other)
+  }
+  assert.equal(distances.roundTripMs(other), undefined)
+  assert.deepEqual([await isDistantAfter(7), await isDistantAfter(8), distances.roundTripMs(other)], [false, true, 80])
+  link.roundTripMs = 30
+  assert.equal(await isDistantAfter(9), false)
+  link.roundTripMs = 80
+  assert.deepEqual([await isDistantAfter(20), distances.roundTripMs(other)], [false, 30])
 })
 
 test('an idle peer stops pinging a distant member', async () => {
