@@ -23,9 +23,13 @@ async function assertRefused({ current, old, name }: { current: Daemon; old: Dae
   const advice = new RegExp(`^${name} runs flotilla 0\\.7\\.0, .*: upgrade to 0\\.8\\.0 first`)
   await current.process.says('upgrade to 0.8.0 first')
   await old.process.says('run the same release on both')
-  const problem = async () => (await current.client.overview()).problemDetails?.find(({ code }) => code === 'peer-outdated')
-  assert.match((await until('the problem', () => problem().catch(() => undefined), timeoutMs)).text, advice)
-  assert.match((await collect(current.client.peers())).find(peer => peer.name === name)?.error ?? '', advice)
+  const isShown = async () => {
+    const problem = (await current.client.overview()).problemDetails?.find(({ code }) => code === 'peer-outdated')
+    const listed = (await collect(current.client.peers())).find(peer => peer.name === name)
+    return advice.test(problem?.text ?? '') && advice.test(listed?.error ?? '')
+  }
+  // The ports open later than the links.
+  await until('health and the list of peers give the advice', () => isShown().catch(() => false), timeoutMs)
 }
 
 async function twoVotersAt({ client }: Daemon): Promise<void> {
@@ -48,7 +52,7 @@ test('a newcomer of 0.7.0 is refused and gets no vote, so the cluster goes on; w
 
   await old.process.stop()
   const upgraded = await daemons.start(1, variables, { command: await daemonOf('0.8.0') })
-  await twoVotersAt(current)
+  await Promise.all([current, upgraded].map(twoVotersAt))
   await upgraded.client.allocation(inline('meanwhile'), { consistency: 'linearizable' })
 })
 
@@ -56,13 +60,13 @@ test('a peer that skips 0.8.0 refuses the members of 0.7.0, and can still go to 
   await using daemons = await Daemons.open({ peers: 2, command: await daemonOf('0.7.0') })
   const old = await daemons.start(0, variables)
   const second = await daemons.start(1, variables)
-  await twoVotersAt(second)
+  await Promise.all([old, second].map(twoVotersAt))
   await second.process.stop()
 
   const current = await daemons.start(1, variables, { command: ownDaemon })
   await assertRefused({ current, old, name: 'peer-0' })
   // The old member must see an outage, or it would give pins to a peer that never hears of them.
-  assert.equal((await old.client.overview()).peers.filter(({ role }) => role === 'unreachable').length, 1)
+  await until('an outage', async () => (await old.client.overview()).peers.some(({ role }) => role === 'unreachable'), timeoutMs)
 
   await current.process.stop()
   const upgraded = await daemons.start(1, variables, { command: await daemonOf('0.8.0') })

@@ -9,7 +9,8 @@ import { commandsIn, exportsIn, lossesOf, openApiIn } from './surface.ts'
 /** Each has an upgrade step in the changelog. Empty this at a release. */
 const intended = [
   'flotilla state export > --consistency > default was "local", and is "linearizable"',
-  'flotilla backup check > --read-data > default was false, and is true'
+  'flotilla backup check > --read-data > default was false, and is true',
+  'POST /peers/{peer}/duty > responses > 409 is gone'
 ]
 
 for (const [what, file, read] of [

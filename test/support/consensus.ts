@@ -43,6 +43,8 @@ export class TestPeers implements AsyncDisposable {
   readonly timing = { tickMs: 10, electionMs: 150, heartbeatMs: 30 }
   /** Whether new peers need an invitation. */
   invitesOnly = false
+  /** A leader calls this before it gives a peer a vote. */
+  requireSupported: (peer: PeerId) => void = () => {}
   /** The tables of the peers that are started from now on. */
   tables = tables
   nowMs = 1_000_000
@@ -131,7 +133,7 @@ export class TestPeers implements AsyncDisposable {
         origin,
         admissions: invitations,
         mayVote: () => true,
-        requireSupported: async () => {},
+        requireSupported: async peer => this.requireSupported(peer),
         onFatal: error => this.fatal.push(error)
       },
       {

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openStore } from '../../../../cluster/state/store/open-store.ts'
-import { isFault } from '../../../../src/errors.ts'
+import { isFault, refused } from '../../../../src/errors.ts'
 import { TestPeers } from '../../../support/consensus.ts'
 import { hasAll, pin, pinAll, three } from '../../../support/consensus-pins.ts'
 import { newcomer } from '../../../support/newcomer.ts'
@@ -26,6 +26,24 @@ test('peers that come back one by one wait for each other, and go on once a majo
   const last = await peers.start(3, founders)
   await until('the last one has everything', () => hasAll(last, ['before', 'two of three']))
   assert.deepEqual(peers.fatal, [])
+})
+
+test('a newcomer whose release is refused gets no vote, although it has caught up', async () => {
+  await using peers = await TestPeers.open()
+  let refusals = 0
+  peers.requireSupported = () => {
+    refusals++
+    throw refused('it is too old')
+  }
+  const founder = await peers.start(1, peers.found(1))
+  await peers.start(2, peers.join(1))
+  const voters = () => founder.consensus.status().voters.length
+
+  await until('it has asked twice, or has its vote', () => refusals >= 2 || voters() === 2)
+  assert.equal(voters(), 1)
+
+  peers.requireSupported = () => {}
+  await until('it gets its vote', () => voters() === 2)
 })
 
 // Evidence for: RS16
