@@ -41,7 +41,7 @@ export interface PeerChoice {
   readonly peers: readonly PeerId[]
   /**
    * The prefix of the customer who has chosen, or empty if an operator has placed a customer's request. It is absent for an operator's
-   * own request, and if the chooser is unknown, because releases up to 0.6.0 record none.
+   * own request, and if the chooser is unknown, as in the pins of old releases. STORED(0.6.0): it records no chooser.
    */
   readonly by?: string | undefined
 }
@@ -74,7 +74,7 @@ const authorKey = 'flotilla/by'
  * exports have it. Placement reads only the mark. The entry of the request does not repeat these peers, so changing the mark renames them.
  */
 const placedKey = 'flotilla/placed'
-/** Releases up to 0.5.0 write this in place of the peers. */
+/** STORED(0.5.0): its pins have this value in place of the peers. */
 const unnamedPeers = 'true'
 /** Keys of the requests of names begin with these: of a version, and of an upload that may become one. */
 export const versionKeyPrefix = 'version-'

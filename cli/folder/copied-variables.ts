@@ -1,6 +1,6 @@
 /**
- * Up to 0.5.0, the first start of a container copied its variables into `service.json`, where they stayed in force after they were removed.
- * The copies are taken out once. A marker file records that, so that whatever an operator writes into the file afterwards stays.
+ * STORED(0.5.0): the first start of its containers copied their variables into `service.json`, where they stayed in force after they were
+ * removed. The copies are taken out once. A marker file records that, so that whatever an operator writes into the file afterwards stays.
  */
 import { access, constants } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -33,7 +33,7 @@ export function placed(pin: Pin, { before, candidates, complete, isFilling = fal
   return { ...pin, allocations: isEnough ? known.toSorted() : allocated(pin, known, { previousMax, candidates, complete }) }
 }
 
-/** The mark of an earlier release names no chosen peers. It gets their names here, because after a move they could no longer be told. */
+/** STORED(0.5.0): its mark names no chosen peers. The mark gets their names here, because after a move they could no longer be told. */
 export function withHolders(pin: Pin, allocations: readonly PeerId[]): Pin {
   return { ...pin, metadata: withChosenPeers(pin.metadata, chosenPeersOf(pin)), allocations }
 }

@@ -2,7 +2,7 @@
  * Compares the rows of a state with its two running sums: the hash of the pins (`summary.ts`), and a checksum of all other rows. Unlike a
  * checksum in each row, a sum also shows that a row is missing.
  *
- * Releases up to 0.4.0 keep the checksum's row without updating it, also in snapshots. So it names the applied index that it is valid for.
+ * STORED(0.4.0): it keeps the checksum's row without updating it, also in snapshots. So the row names the applied index that it is valid for.
  * If the state has moved on without it, it starts again at zero, and the next scan stores the sum of the earlier rows as its *baseline*.
  */
 import { crc32 } from 'node:zlib'

@@ -51,7 +51,7 @@ export type PinOperation =
    * A `quota` that is not current makes all changes conflicts.
    */
   | { readonly type: 'several'; readonly operations: readonly SingleChange[]; readonly call: CallPart | null; readonly quota?: Quota }
-  /** Edits rows of the trash; those that do not exist are skipped. Without edits, as releases up to 0.7.0 propose it, it writes `trashMarker`. */
+  /** Edits rows of the trash, and skips those that do not exist. STORED(0.7.0): its logs have one without edits, which writes `trashMarker`. */
   | { readonly type: 'trash'; readonly edits: readonly TrashEdit[] }
   /** Removes the records of old calls. */
   | { readonly type: 'forget'; readonly ids: readonly Uint8Array[] }

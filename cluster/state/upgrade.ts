@@ -1,4 +1,4 @@
-/** Migrates folders of older formats, one format at a time. Each migration can be interrupted and restarted. */
+/** STORED(0.1.0): migrates folders from before format 3, one format at a time. Each migration can be interrupted and restarted. */
 import { cidFromBytes } from '../../src/text/codec.ts'
 import { nothing, pins, secondaryKeys } from './pin-rows.ts'
 import { decodePin } from './record.ts'

@@ -409,7 +409,7 @@ function encode(record: CopyRecord): Uint8Array {
   const text = isNamed ? Buffer.from(name) : Buffer.concat([reason, Buffer.from(name === undefined ? '' : `\0${name}`)])
   const value = Buffer.allocUnsafe(headerBytes + text.length)
   value[0] = (isOurs ? 1 : 0) | (isPinned ? 2 : 0) | (mode === 'direct' ? 4 : 0) | (isDamaged ? 8 : 0)
-  // Records of older versions have no attempts.
+  // STORED(0.2.0): its records have no attempts, which reads as one attempt.
   if (error !== '' && attempts > 1) value[0] |= Math.min(attempts, attemptsMax) << 4
   if (isNamed) value[0] |= namedFlag << 4
   value.writeDoubleBE(isHeldCopy(record) ? heldBase - (heldBytes ?? -1) : version, 1)

@@ -160,7 +160,7 @@ export function snapshotOf(
   erasures: readonly Erasure[] = []
 ): Snapshot {
   const erasedPins = erasures.at(-1)?.snapshots[rest.id] ?? 0
-  // Releases up to 0.8.0 have called a snapshot complete that lacks the keys or the state.
+  // STORED(0.8.0): its manifests call a snapshot complete even if it lacks the keys or the state.
   const lacks = lackOf(manifest)
   const isComplete = manifest.isComplete && lacks === undefined
   const hadAllContent = manifest.isComplete || (lacks !== undefined && manifest.missingPins === 0 && !manifest.isUnconfirmed)

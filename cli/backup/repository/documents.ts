@@ -30,7 +30,7 @@ export const startSchema = z.object({
 const trendSchema = z.object({
   /** The run with the most pins since the last large drop. */
   peak: z.object({ sequence: count, pins: count }),
-  /** By how many pins expiry has lowered the total since the peak. Releases up to 0.7.0 record none, and ignore it. */
+  /** By how many pins expiry has lowered the total since the peak. STORED(0.7.0): its manifests lack this field. */
   expiredPins: count.optional(),
   /** The snapshots from before a large drop, by id, each with the number of pins that went. */
   drops: z.record(z.string(), count)
@@ -42,18 +42,18 @@ export const manifestSchema = startSchema.extend({
   missingPins: count,
   /** Pins whose content the cluster never had. They count in `pins`, but not in `missingPins`. */
   neverHadPins: count.default(0),
-  /** COMPAT(0.3.0): its manifests have none. */
+  /** STORED(0.3.0): its manifests have no trend. */
   trend: trendSchema.optional(),
   isComplete: z.boolean(),
   /** No majority has confirmed that the state was current. Such a snapshot is never complete, which is what earlier releases go by. */
   isUnconfirmed: z.boolean().optional(),
-  /** The position of the saved pins in the log of the cluster. Releases up to 0.6.0 record none. */
+  /** The position of the saved pins in the log of the cluster. STORED(0.6.0): its manifests lack this field. */
   logIndex: count.optional(),
   /** As in the saved state. */
   continues: z.array(z.string()).default([]),
   /** The private keys of names and published pinsets. `none`: there were none, or the state was not saved. */
   keys: z.enum(['saved', 'left_out', 'none']).default('none'),
-  /** What the operator has chosen to leave out. `state` includes the keys. Releases up to 0.8.0 record none. */
+  /** What the operator has chosen to leave out. `state` includes the keys. STORED(0.8.0): its manifests lack this field. */
   waived: z.enum(['keys', 'state']).optional(),
   /** What this run has added. */
   written: z.object({ blocks: count, bytes: count }),

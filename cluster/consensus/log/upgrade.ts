@@ -1,4 +1,7 @@
-/** Upgrades folders from before format 3. They stored the applied index beside the state, and kept the whole log, which tells the rest. */
+/**
+ * STORED(0.1.0): upgrades folders from before format 3. They stored the applied index beside the state, and kept the whole log, from which
+ * the other markers are derived.
+ */
 import { uint } from '../../net/endpoint.ts'
 import { key, numberKey, numberOf } from '../../state/store/keys.ts'
 import { unseal } from '../../state/store/seal.ts'

@@ -46,7 +46,7 @@ export function backupProblems(parts: Parts): readonly DetectedProblem[] {
   const ofTargets = targets.flatMap(target => [...targetProblems(target, nowMs)])
   const hasAllRuns = [...parts.pinset.table(targetTable).values()].some(({ last }) => last.endedAt >= (status.last?.endedAt ?? 0))
   if (hasAllRuns && targets.length > 0) return ofTargets
-  // COMPAT(0.3.0): its command names no target.
+  // STORED(0.3.0): the runs that it recorded name no target.
   return [...clusterProblems(status, nowMs), ...ofTargets]
 }
 

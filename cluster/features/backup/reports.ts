@@ -1,4 +1,4 @@
-/** Records how backups end and how often they are expected: for each target, and for the whole cluster in the row that 0.3.0 knows. */
+/** Records how backups end and how often they are expected: for each target, and in one more row for the whole cluster. */
 import { backupTargetIdPattern, type ExpectBackupsOptions } from '../../../src/api/backup.ts'
 import type { Signed } from '../../../src/api/call-options.ts'
 import { invalid, refused } from '../../../src/errors.ts'

@@ -41,7 +41,7 @@ const massRemovalRows = z.array(
     held: z.number(),
     /**
      * The requests with which the author has passed the threshold, minus those that it has replaced since: a removal that follows a new
-     * pin counts. Absent if an older version has detected the mass removal.
+     * pin counts. STORED(0.6.0): the mass removals that it detected lack this field.
      */
     unreplaced: z.number().optional()
   })

@@ -1,6 +1,6 @@
 /**
- * Backfills the request index after an older version applied pins without maintaining it. This takes one background scan of all pins, after
- * the start or after a snapshot from such a peer.
+ * STORED(0.2.0): backfills the request index of a state that was written without maintaining it. This takes one background scan of all
+ * pins, after the start or after a snapshot of such a state.
  */
 
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'

@@ -27,7 +27,7 @@ const prefix = 'y/'
 /** Changes in one call with a key. */
 export const callChangesMax = 50_000
 
-/** This row, the bare prefix, exists once any idempotency key has been used. Only releases up to 0.7.0 read it, but all states must be equal. */
+/** STORED(0.7.0): this row, the bare prefix, exists once any idempotency key was used. Nothing reads it, but it counts in the state's hash. */
 export const usedKey = key(prefix)
 
 export function callKey(id: Uint8Array): Uint8Array {

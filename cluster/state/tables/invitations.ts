@@ -207,7 +207,7 @@ export function notedPeerAdmission(before: PeerAdmission, note: Note, index: num
   return { writes: remove(removed, note, index), admission: { ...before, removed, replaced, isInvitedNoted }, denial: null }
 }
 
-/** It deletes no note, because a peer of 0.6.0 would keep that row. */
+/** STORED(0.6.0): no note is deleted, because that release kept the row, and a log must give the same state whichever release applies it. */
 function applyReplacement(replaced: Map<PeerId, string>, { text }: Note): void {
   const { former, name = '', returned } = replacementPattern.exec(text)?.groups ?? {}
   if (isId(former)) replaced.set(former, name)

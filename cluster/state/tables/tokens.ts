@@ -89,7 +89,7 @@ const shape = z.tuple([
   text
 ])
 const firstFields = 9
-/** These follow only if one of them is set, so that 0.2.0 can read all other rows. */
+/** STORED(0.2.0): its rows lack these fields. They are written only if one of them is set, so that all other rows keep their bytes. */
 const laterShape = z.tuple([whole.min(1).nullable(), z.tuple([hashBytes, whole]).nullable()])
 const swapShape = z.tuple([text.min(1), hashBytes.nullable(), z.unknown()])
 

@@ -60,7 +60,7 @@ export interface TrashCounts {
 }
 
 export const trashPrefix = 'z/'
-/** The bare prefix. Releases up to 0.7.0 agree on it once all members support the trash. Nothing reads it, but all states must be equal. */
+/** STORED(0.7.0): it wrote this row, the bare prefix, once all members had a trash. Nothing reads it, but it counts in the state's hash. */
 export const trashMarker = key(trashPrefix)
 export const stampBytes = 14
 const heldByCid = 't/c/'

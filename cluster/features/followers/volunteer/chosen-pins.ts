@@ -37,7 +37,7 @@ export interface AcceptedList {
 
 const pinPrefix = 'q/'
 const listPrefix = 'r/'
-/** Successors have separate rows, so that version 0.2.0 can still open the folder: it refuses a pin row with more fields. */
+/** Successors have separate rows, because the row of a pin has a released format without a place for them. */
 const successorPrefix = 'p/successor/'
 /** The row of the private key that identifies this follower to publishers. */
 const keyRow = key(listPrefix)
