@@ -44,6 +44,7 @@ export async function openNetwork({ settings }: Basis) {
     addresses,
     relayed: [],
     foreignPeers: [],
+    refusalOf: () => undefined,
     carrier,
     serveSockets: async () => new DisposableStack()
   })
