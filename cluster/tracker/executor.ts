@@ -197,7 +197,7 @@ export class Executor {
       held = { mode: 'recursive' }
     }
     if (before?.isDamaged && isDamage(before.errorCode)) await this.#repair(attempt, { ...pin, mode: held.mode }, before.error)
-    // Records of earlier versions have no name.
+    // STORED(0.2.0): its records have no name.
     let knownName = givenName ?? record?.name
     // An old Kubo does not report the name, and listing all names for each pin would take too long.
     if (knownName === undefined && held.name === '' && name !== '' && (await names.areHidden({ signal })))

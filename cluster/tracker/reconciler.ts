@@ -546,7 +546,7 @@ export class Reconciler {
   /** Lists Kubo's pins of one mode, and writes the records that say something else. */
   async #recordKuboPins(mode: PinMode, { generation, listed }: Sweep, signal: AbortSignal): Promise<void> {
     const { kubo, records, isBusy, clock } = this.#parts
-    // Records of earlier versions have no names, so the first sweep adds them.
+    // STORED(0.2.0): its records have no names, so the first sweep adds them.
     const names = this.#hasSwept ? undefined : new Map<Cid, string>()
     for await (const cids of batches(kubo.pins(mode, { names, signal }), batchMax)) {
       for (const bytes of cids.map(cidBytes)) listed.add(bytes)

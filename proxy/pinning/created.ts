@@ -14,7 +14,7 @@ export function momentIn({ pin, request }: Requested): Moment {
   return momentOf(Math.max(0, request.created), cidBytes(pin.cid))
 }
 
-/** The time that clients see. The fraction stays, so a peer of an earlier version finds the same position from it. */
+/** The time that clients see. It keeps the fraction, so that the position in the store can be found from it again. */
 export function createdOf(requested: Requested): Moment {
   const { ms, part } = momentIn(requested)
   return { ms: ms === 0 ? part - undatedMs : ms, part }
