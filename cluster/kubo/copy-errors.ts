@@ -76,8 +76,8 @@ export function receivedCode(code: string | undefined): CopyErrorCode {
 }
 
 /**
- * STORED(0.4.0): its records have only the text of an error, from which this function derives the code. The patterns are the sentences
- * of the releases up to that one, so they never change.
+ * The code for an error of a release up to 0.4.0, whose records have only the text. The patterns are the sentences of those
+ * releases, so they never change.
  */
 export function codeOfLegacyText(text: string, { isDamaged = false } = {}): CopyErrorCode {
   if (isDamaged) {

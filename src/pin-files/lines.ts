@@ -43,7 +43,7 @@ export async function* withoutTrailerLine(body: AsyncIterable<Uint8Array>): Asyn
 
 /**
  * A pin as a line of an export, which has only the fields of ipfs-cluster. The author is in the
- * metadata, as the cluster stores it: ipfs-cluster keeps it there.
+ * metadata, as the cluster stores it: ipfs-cluster keeps it there, and flotilla 0.2.0 refuses a file with `created_by`.
  * A pin that was read from a line with only some fields is written with only those.
  */
 export function exportLine(pin: Pin): string {

@@ -28,7 +28,7 @@ export function formatTime(ms: number | null): string {
 /** The last result: in lists, a pin and its copies mostly have the same time. */
 let formatted = { ms: 0, text: '1970-01-01T00:00:00Z' }
 
-/** Years with six digits are what JavaScript writes outside of 0 to 9999. Early releases have written them into exports. */
+/** Years with six digits are what JavaScript writes outside of 0 to 9999. Older versions have written them. */
 const rfc3339 = /^(\d{4}|[+-]\d{6})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)([.,]\d+)?([Zz]|[+-]\d\d:\d\d)$/
 
 /**

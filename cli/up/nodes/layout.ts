@@ -83,7 +83,7 @@ async function refuseTaken(layout: PeerLayout): Promise<void> {
     'the IPFS proxy': layout.proxy,
     libp2p: layout.libp2p,
     'the gateway': layout.gateway,
-    // STORED(0.1.0): early folders do not have this port.
+    // Folders of earlier versions do not have this port.
     ...(!(await exists(configFileOf(layout.folder))) && { 'the pinning service': layout.pinning }),
     'Kubo RPC': layout.kubo.rpc,
     'the Kubo gateway': layout.kubo.gateway,
