@@ -3,10 +3,11 @@
 import { z } from 'zod'
 import { messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { KuboIdentity, Multiaddr, PeerInfo, PeerLinks, PeerServices } from '../../src/types.ts'
+import type { KuboIdentity, Multiaddr, PeerId, PeerInfo, PeerLinks, PeerServices } from '../../src/types.ts'
 import type { ClusterMember, ConsensusStatus } from '../consensus/consensus.ts'
 import { empty, endpoint, typed } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
+import { refusalOfRelease } from './oldest-release.ts'
 
 export interface PeersParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -77,6 +78,12 @@ export class Peers {
   }
 }
 
+/** @throws ClusterError `refused` if the release of the member is too old; the errors of a call if it does not answer */
+export async function requireSupportedRelease(rpc: PeersParts['rpc'], peer: PeerId, options: Abortable): Promise<void> {
+  const refusal = refusalOfRelease(await peerInfoEndpoint.call(rpc, peer, null, options))
+  if (refusal !== undefined) throw refusal
+}
+
 const peerInfo = z.object({
   id: z.string(),
   name: z.string(),
@@ -87,7 +94,7 @@ const peerInfo = z.object({
   rpcProtocolVersion: z.string(),
   error: z.string(),
   ipfs: z.object({ id: z.string().nullable(), addresses: z.array(z.string()), error: z.string() }),
-  /** Missing if the peer has an older version. */
+  /** This field and the next are optional so that the answer of any release can be read, and its version checked. */
   links: z.object({ peers: z.array(z.string()), kubos: z.array(z.string()) }).optional(),
   services: z.record(z.string(), z.array(z.string())).optional()
 })

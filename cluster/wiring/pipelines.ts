@@ -1,4 +1,4 @@
-/** Builds the three roles that a peer has in pipelines. With the setting off it has none, and the others treat it like an older peer. */
+/** Builds the three roles that a peer has in pipelines. With the setting off it has none, and serves none of their calls. */
 import type { PinCall } from '../../src/api/core.ts'
 import type { PlannedPin, UploadApi } from '../../src/api/upload-pipeline.ts'
 import { ClusterError } from '../../src/errors.ts'
@@ -30,7 +30,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
   const { kubo, isRecorded } = ipfs
   const { isDenied } = admission.gate
   const shared = { rpc, kubo, cache: content.cache, candidates: peers.candidates, isDenied, clock, log }
-  const source = new PipelineSource({ ...shared, localBlocks: kubo.localBlocks, isRecorded, tasks })
+  const source = new PipelineSource({ ...shared, localBlocks: kubo.localBlocks, distances: peers.distances, isRecorded, tasks })
   const receiver = new PipelineReceiver({
     ...shared,
     kubos: content.kubos,

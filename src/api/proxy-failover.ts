@@ -42,16 +42,13 @@ export interface FailoverApi extends ReadAdmission {
    */
   holdersForRead(paths: readonly string[], options: HolderSearch): Promise<readonly PeerId[]>
 
-  /** Notes how long a holder took until its answer began, which shows whether it is distant. */
-  recordAnswer(holder: PeerId, tookMs: number): void
-
   /** The other members that can take a copy now, the one with the most free space first. */
   membersForUpload(): readonly PeerId[]
 
   /**
    * Opens a connection to a member's IPFS proxy. It carries plain HTTP/1.1, and the caller closes it. It fails if the member is lost.
    * @param options.isUpload refuses a member whose Kubo may be outside the private swarm of this peer's
-   * @throws ClusterError if the member cannot be dialled, has no proxy, or runs an older release. The message may name addresses
+   * @throws ClusterError if the member cannot be dialled, or has no proxy. The message may name addresses
    */
   connect(member: PeerId, options: { readonly isUpload?: boolean } & RelayedPort & Abortable): Promise<Duplex>
 

@@ -1,48 +1,75 @@
-/** This client at a peer of an early release: a call that the peer would misread is refused, and changes nothing. */
+/** A peer of 0.7.0 and one of this version refuse each other, whichever came first, until the old one is upgraded to 0.8.0. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FlotillaClient } from '../../src/client/node-client.ts'
 import { inline } from '../support/cids.ts'
-import { TestDaemon } from '../support/daemon.ts'
-import { FakeKubo } from '../support/fake-kubo.ts'
+import { type Command, ownDaemon } from '../support/daemon-process.ts'
+import { type Daemon, Daemons } from '../support/daemons.ts'
 import { isKnown, releasedProgram, releases } from '../support/releases.ts'
-import { collect, streamOf } from '../support/stream.ts'
+import { collect } from '../support/stream.ts'
+import { until } from '../support/until.ts'
 
-// Covers: src/client
+// Covers: cluster/net, cluster/peers, cluster/consensus/members
 
-const skip = !(await isKnown(releases['0.2.0'])) && 'this clone lacks the commit of 0.2.0'
+const skip = !(await isKnown(releases['0.7.0'])) && 'this clone lacks the commit of 0.7.0'
+const variables = { CLUSTER_MDNSINTERVAL: '0s', CLUSTER_IPFSHTTP_NODEMULTIADDRESS: '/unix/nonexistent/kubo.sock' }
+const timeoutMs = 60_000
 
-test('a peer of 0.2.0 removes nothing for a call about one owner, and keeps no token without the limit that was asked for', {
-  skip
-}, async () => {
-  await using kubo = await FakeKubo.start()
-  await using daemon = await TestDaemon.start(
-    kubo.api,
-    {},
-    { command: [process.execPath, await releasedProgram(releases['0.2.0']), 'daemon'] }
-  )
-  await using operator = daemon.client()
-  const cid = inline('shared')
-  for (const name of ['a', 'b']) {
-    const { token } = await operator.addToken(name, { prefix: `${name}/` })
-    await using customer = new FlotillaClient({ address: daemon.rest, token: token.reveal() })
-    await customer.pin(cid, { name: 'logo' })
+async function daemonOf(version: keyof typeof releases): Promise<Command> {
+  return [process.execPath, await releasedProgram(releases[version]), 'daemon']
+}
+
+/** Waits until both peers know of the refusal, and checks what they tell the operator. */
+async function assertRefused({ current, old, name }: { current: Daemon; old: Daemon; name: string }): Promise<void> {
+  const advice = new RegExp(`^${name} runs flotilla 0\\.7\\.0, .*: upgrade to 0\\.8\\.0 first`)
+  await current.process.says('upgrade to 0.8.0 first')
+  await old.process.says('run the same release on both')
+  const isShown = async () => {
+    const problem = (await current.client.overview()).problemDetails?.find(({ code }) => code === 'peer-outdated')
+    const listed = (await collect(current.client.peers())).find(peer => peer.name === name)
+    return advice.test(problem?.text ?? '') && advice.test(listed?.error ?? '')
   }
-  const before = await operator.allocation(cid)
-  const calls = [
-    () => operator.addToken('capped', { prefix: 'capped/', copiesMax: 1 }),
-    () => operator.changeToken('a', { pinsMax: 9 }),
-    () => operator.rotateToken('a'),
-    () => collect(operator.removeCustomer('a')),
-    () => operator.unpin(cid, { owner: 'b' }),
-    () => operator.unpin(cid, { request: 'base' }),
-    () => operator.pin(cid, { request: 'base', name: 'other' }),
-    () => collect(operator.changePins(streamOf([{ cid, options: null }]), { owner: 'b' })),
-    () => collect(operator.restoreTrash({ cids: Array.from({ length: 5_000 }, () => cid) }))
-  ]
-  for (const call of calls) await assert.rejects(call, { code: 'older_peers' })
-  const [outcome] = await collect(operator.changePins(streamOf([{ cid, options: null, request: 'base' }])))
-  assert.equal(outcome?.isDone, false)
-  assert.deepEqual(await operator.allocation(cid), before)
-  assert.deepEqual((await operator.tokens()).map(({ name }) => name).sort(), ['a', 'b'])
+  // The ports open later than the links.
+  await until('health and the list of peers give the advice', () => isShown().catch(() => false), timeoutMs)
+}
+
+async function twoVotersAt({ client }: Daemon): Promise<void> {
+  const isWhole = async () => {
+    const { votersReached, leader, problemDetails = [] } = await client.overview()
+    return votersReached === 2 && leader !== null && !problemDetails.some(({ code }) => code === 'peer-outdated')
+  }
+  await until('two voters', () => isWhole().catch(() => false), timeoutMs)
+}
+
+// Evidence for: Upgrade
+test('a newcomer of 0.7.0 is refused and gets no vote, so the cluster goes on; with 0.8.0 it is taken', { skip }, async () => {
+  await using daemons = await Daemons.open({ peers: 2 })
+  const current = await daemons.start(0, variables)
+  const old = await daemons.start(1, variables, { command: await daemonOf('0.7.0') })
+
+  await assertRefused({ current, old, name: 'peer-1' })
+  assert.equal((await current.client.overview()).voters, 1)
+  await current.client.pin(inline('meanwhile'))
+
+  await old.process.stop()
+  const upgraded = await daemons.start(1, variables, { command: await daemonOf('0.8.0') })
+  await Promise.all([current, upgraded].map(twoVotersAt))
+  await upgraded.client.allocation(inline('meanwhile'), { consistency: 'linearizable' })
+})
+
+test('a peer that skips 0.8.0 refuses the members of 0.7.0, and can still go to 0.8.0', { skip }, async () => {
+  await using daemons = await Daemons.open({ peers: 2, command: await daemonOf('0.7.0') })
+  const old = await daemons.start(0, variables)
+  const second = await daemons.start(1, variables)
+  await Promise.all([old, second].map(twoVotersAt))
+  await second.process.stop()
+
+  const current = await daemons.start(1, variables, { command: ownDaemon })
+  await assertRefused({ current, old, name: 'peer-0' })
+  // The old member must see an outage, or it would give pins to a peer that never hears of them.
+  await until('an outage', async () => (await old.client.overview()).peers.some(({ role }) => role === 'unreachable'), timeoutMs)
+
+  await current.process.stop()
+  const upgraded = await daemons.start(1, variables, { command: await daemonOf('0.8.0') })
+  await twoVotersAt(upgraded)
+  await upgraded.client.pin(inline('afterwards'))
 })

@@ -1,7 +1,6 @@
 /** Finds the copies that contain a block, in the indexes of all members. Their pages are in the same order, so they are merged, not collected. */
 
 import { z } from 'zod'
-import { isFault } from '../../../src/errors.ts'
 import { nextBackoff } from '../../../src/runtime/backoff.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -101,9 +100,8 @@ export class ClusterSearch implements BlockSearch {
     const { rpc, members } = this.#parts
     const asked = members().map(async ({ id: peer, name, isAlive }): Promise<SearchedMember> => {
       if (!isAlive) return { peer, name, state: 'unreachable' }
-      const fallback = (error: unknown) => (isFault(error, 'not_ready') ? ('outdated' as const) : ('unreachable' as const))
-      const answer = await indexProgress.callOr(rpc, peer, null, { signal, fallback })
-      if (typeof answer === 'string') return { peer, name, state: answer }
+      const answer = await indexProgress.callOr(rpc, peer, null, { signal, fallback: () => undefined })
+      if (answer === undefined) return { peer, name, state: 'unreachable' }
       return { peer, name, state: 'answered', index: { ...answer.status, isCurrent: answer.lagMs !== null && answer.lagMs <= elapsedMs } }
     })
     return Promise.all(asked)
