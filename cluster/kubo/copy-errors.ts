@@ -76,8 +76,8 @@ export function receivedCode(code: string | undefined): CopyErrorCode {
 }
 
 /**
- * The code for an error of a release up to 0.4.0, whose records have only the text. The patterns are the sentences of those
- * releases, so they never change.
+ * STORED(0.4.0): its records of an error have only the text. This finds the code. The patterns are the sentences of the old releases, so
+ * they never change.
  */
 export function codeOfLegacyText(text: string, { isDamaged = false } = {}): CopyErrorCode {
   if (isDamaged) {
