@@ -115,13 +115,14 @@ export function fullnessOf(situation: Pick<GcSituation, 'space' | 'promisedBytes
 }
 
 /**
- * As many members collect at a time as for `flotilla ipfs gc`. One that is nearly full need not wait for a slow one, but never takes
+ * As many members collect at a time as for `flotilla ipfs gc`. One whose space is tight need not wait for a slow one, but never takes
  * the last member away from clients.
  * @param members those that answer
  */
 export function hasTurn(own: GcClaim, others: readonly GcClaim[], { members, space }: { members: number; space: ReportedSpace }): boolean {
   const isAhead = ({ peer, claimedAt }: GcClaim) => claimedAt < own.claimedAt || (claimedAt === own.claimedAt && peer < own.peer)
-  const limit = collectingMax(members) + (hasReached('nearly full', space) && members > 2 ? 1 : 0)
+  const isUrgent = isTight(space) || hasReached('nearly full', space)
+  const limit = collectingMax(members) + (isUrgent && members > 2 ? 1 : 0)
   return others.filter(isAhead).length < limit
 }
 
@@ -163,11 +164,15 @@ export function attemptAfter(last: GcAttempt | undefined, outcome: GcOutcome): G
   return { ...attempt, backoff, backoffMs, failures }
 }
 
-/** Whether half of the room until `moves stop` is gone, or the space has become tight. So attempts come closer together as it fills. */
+/**
+ * Whether half of the room until the next threshold is gone, or the space has become tight. So attempts come closer together as a member
+ * fills up, and its garbage is deleted before `health` calls it nearly full.
+ */
 function hasFilledUp(then: ReportedSpace, now: ReportedSpace): boolean {
   const grownBytes = (then.freeBytes ?? 0) - (now.freeBytes ?? 0)
   if (grownBytes < growthShareMin * totalOf(now)) return false
-  return grownBytes >= (roomUntil('moves stop', then) ?? 0) / 2 || (isTight(now) && !isTight(then))
+  const threshold = hasReached('nearly full', then) ? 'moves stop' : 'nearly full'
+  return grownBytes >= (roomUntil(threshold, then) ?? 0) / 2 || (isTight(now) && !isTight(then))
 }
 
 function isTight(space: ReportedSpace): boolean {

@@ -63,7 +63,7 @@ test('a member that fills up with pins tries a few more times before moves stop,
     attempts.push(percent)
     last = attempt(percent, percent, { last })
   }
-  assert.deepEqual(attempts, [85.5, 88, 91.5, 93])
+  assert.deepEqual(attempts, [83, 86.5, 88, 89, 90, 92.5, 93.5])
 })
 
 test('removed pins make no collection due while the member has room, or does not fill up', () => {
@@ -106,7 +106,7 @@ test('a member that was too busy tries again soon, and waits longer for its uplo
   assert.deepEqual([undefined, first, second, attempt(80, 50, { last: second })].map(drainMsAfter), [5_000, 10_000, 20_000, 5_000])
 })
 
-test('a quarter of the members collect at a time, the earliest claims first, and one more if it is nearly full', () => {
+test('a quarter of the members collect at a time, the earliest claims first, and one more if its space is tight', () => {
   const claim = (peer: string, claimedAt: number) => ({ peer: peer as PeerId, claimedAt })
   const turn = (members: number, percent: number, ...others: ReturnType<typeof claim>[]) =>
     hasTurn(claim('m', 5), others, { members, space: used(percent) })
@@ -116,7 +116,7 @@ test('a quarter of the members collect at a time, the earliest claims first, and
   )
   assert.deepEqual([turn(4, 80, claim('z', 4)), turn(4, 80, claim('a', 5))], [false, false])
   assert.deepEqual(
-    [turn(4, 92, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))],
+    [turn(4, 88, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))],
     [true, false, false]
   )
 })
