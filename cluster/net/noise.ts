@@ -1,9 +1,10 @@
 /**
- * js-libp2p's noise with two optimizations. First, its reader detects the end of the buffered messages by a thrown error: one stack trace
+ * Adds two optimizations to the noise of js-libp2p. First, its reader detects the end of the buffered messages by a thrown error: one stack trace
  * per packet, a tenth of the CPU time of a peer with one client. Here an impossible length signals the same. Second, it imports the key
  * again for each large message, which takes longer than encrypting it. Here the key is imported once.
  *
- * It patches internals of @libp2p/noise 17 and @libp2p/utils 7. If a later version differs, connections work unpatched.
+ * It patches internals of @libp2p/noise 17 and @libp2p/utils 7. Their versions are exact, and `noise.test.ts` fails if an
+ * update changes those internals.
  *
  * @see https://github.com/libp2p/specs/blob/master/noise/README.md#wire-format
  */
@@ -14,7 +15,7 @@ import { defaultCrypto, nodeCrypto } from '@libp2p/noise/crypto'
 type Noise = ReturnType<typeof noise>
 type Secured = Awaited<ReturnType<ReturnType<Noise>['secureOutbound']>>
 
-/** The parts of `LengthPrefixedDecoder` that are used here. */
+/** This is the part of `LengthPrefixedDecoder` that is patched. */
 interface Decoder {
   /** @throws RangeError if the bytes are too few for a length: the reader then waits for more */
   lengthDecoder: (bytes: { readonly byteLength: number; get(at: number): number }) => number
@@ -22,15 +23,15 @@ interface Decoder {
 
 /** Every message has its length in front, in two bytes, big-endian. */
 const lengthBytes = 2
-/** One more than two bytes can hold, so the reader waits for more bytes. */
+/** No message is this long, so the reader waits for more bytes. */
 const incompleteLength = 1 << 16
 
 /** Smaller messages are left to the library's own cipher, which is faster for them. */
 const largeBytes = 1_200
-/** Imported keys, by the bytes of the key of one direction of a connection. */
+/** Each direction of a connection has its own key, which is found here by its bytes. */
 const imported = new WeakMap<Uint8Array, KeyObject>()
 
-/** The imported key instead of its bytes: the library passes it on to `node:crypto`, which takes both. */
+/** Returns the imported key in place of its bytes. The library passes it on to `node:crypto`, which takes both. */
 function keyOf(bytes: Uint8Array): Uint8Array {
   const key = imported.get(bytes) ?? createSecretKey(bytes)
   imported.set(bytes, key)
@@ -62,9 +63,8 @@ export function patchedNoise(): Noise {
 }
 
 function patchDecoder(secured: Secured): Secured {
-  const { decoder } = secured.connection as { decoder?: Partial<Decoder> }
-  if (typeof decoder?.lengthDecoder === 'function') {
-    decoder.lengthDecoder = bytes => (bytes.byteLength < lengthBytes ? incompleteLength : (bytes.get(0) << 8) | bytes.get(1))
-  }
+  // The decoder is a private member of the library's `EncryptedMessageStream`.
+  const { decoder } = secured.connection as unknown as { readonly decoder: Decoder }
+  decoder.lengthDecoder = bytes => (bytes.byteLength < lengthBytes ? incompleteLength : (bytes.get(0) << 8) | bytes.get(1))
   return secured
 }
