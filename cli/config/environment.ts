@@ -5,10 +5,11 @@
 import { homedir } from 'node:os'
 import { resolve } from 'node:path'
 import { cannotStart } from '../../src/errors.ts'
+import { textOfFile } from '../../src/text/encoding.ts'
 
 export type Variables = Readonly<Record<string, string | undefined>>
 
-/** The raw variables, to pass on to other programs. Read values with {@link textIn}. */
+/** Returns the raw variables, which are passed on to other programs. Read values with {@link textIn}. */
 export function environment(): Variables {
   return process.env
 }
@@ -37,10 +38,8 @@ export function isEmptyIn(variables: Variables, name: string): boolean {
  * @throws Error if the encoding is another one
  */
 export function decodeText(bytes: Uint8Array): string {
-  const [first, second] = bytes
-  const encoding = first === 0xff && second === 0xfe ? 'utf-16le' : first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8'
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
+    return textOfFile(bytes, { fatal: true })
   } catch (error) {
     throw new Error('it is not UTF-8: an editor has saved it in another encoding, such as ANSI. Save it as UTF-8', { cause: error })
   }

@@ -6,6 +6,7 @@ import type { Server } from 'node:https'
 import { createSecureContext } from 'node:tls'
 import { ClusterError, messageOf, reasonOf } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { textOfFile } from '../../src/text/encoding.ts'
 
 export interface CertificateFiles {
   readonly certFile: string
@@ -17,7 +18,7 @@ interface Certificate {
   readonly key: string
 }
 
-/** Interval of the check for changes. Polling also works for symbolic links and for file systems without notifications. */
+/** The files are checked for changes this often. Polling also works for symbolic links and for file systems without notifications. */
 const pollIntervalMs = 5_000
 
 /**
@@ -31,7 +32,8 @@ export async function readCertificate({ certFile, keyFile }: CertificateFiles, s
   }
   const read = async (file: string, name: string) => {
     try {
-      return textOf(await readFile(file))
+      // OpenSSL reads neither UTF-16 nor a byte-order mark, which some editors of Windows write.
+      return textOfFile(await readFile(file))
     } catch (error) {
       throw unusable(`${name} ${reasonOf(error, reasons)}`, error)
     }
@@ -49,12 +51,6 @@ export async function readCertificate({ certFile, keyFile }: CertificateFiles, s
     // OpenSSL's messages say what it expected, not what is wrong with the files.
     throw unusable(diagnose({ cert, key }) ?? messageOf(error), error)
   }
-}
-
-/** PEM is text, which some editors of Windows save as UTF-16 or with a byte-order mark. OpenSSL reads neither. */
-function textOf(bytes: Buffer): string {
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe
-  return bytes.toString(isUtf16 ? 'utf16le' : 'latin1').replace(/^(\ufeff|\xef\xbb\xbf)/, '')
 }
 
 const certificates = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----[^-]+-----END [^-]+-----/g

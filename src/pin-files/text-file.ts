@@ -1,21 +1,19 @@
-/**
- * Lines of a text file in UTF-8 or UTF-16, with or without a byte-order mark, also compressed by gzip. Files that are not text are refused
- * with the reason.
- */
+/** Reads the lines of a text file in UTF-8 or UTF-16, which may be compressed by gzip. Any other file is refused with the reason. */
 import { isUtf8 } from 'node:buffer'
 import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { type ClusterError, invalid } from '../errors.ts'
 import { GrowingBytes } from '../runtime/growing-bytes.ts'
+import { encodingOf, type TextEncoding } from '../text/encoding.ts'
 import { lineBytesMax } from './lines.ts'
 
-/** Several lines at a time, because each step of a generator costs as much as a line. */
+/** Lines are passed on in groups, because each step of a generator costs as much as a line. */
 interface LineGroup {
   readonly lines: readonly string[]
   readonly first: number
   /** The group is a piece of one line, which continues in the next group. */
   readonly isPiece?: boolean
-  /** Numbers of the lines that are not UTF-8, with {@link LineOptions.isTolerant}. Their text is garbled. */
+  /** With {@link LineOptions.isTolerant}, these are the numbers of the lines that are not UTF-8. Their text is garbled. */
   readonly undecodable?: ReadonlySet<number>
 }
 
@@ -26,7 +24,7 @@ interface LineOptions {
   readonly isTolerant?: boolean
 }
 
-/** Observations about the file, filled in while it is read. */
+/** These notes are filled in while the file is read. */
 interface TextNotes {
   /** Whether the file is UTF-8 without a byte-order mark, and not compressed. */
   isPlain: boolean
@@ -35,15 +33,11 @@ interface TextNotes {
 const lineFeed = 10
 const comma = 44
 const pieceBytes = 1 << 20
-/** Bytes that are needed to recognise the encoding. */
+/** This many bytes at the start of a file show its encoding or its format. */
 const headBytes = 4
-const gzip = [0x1f, 0x8b]
-const otherFormats: readonly (readonly [start: readonly number[], problem: string])[] = [
-  [[0x50, 0x4b, 3, 4], 'the file is a zip archive or a workbook: unpack it, or have the spreadsheet save the table as CSV'],
-  [[0x28, 0xb5, 0x2f, 0xfd], 'the file is compressed by zstd: unpack it first'],
-  [[0xfd, 0x37, 0x7a, 0x58], 'the file is compressed by xz: unpack it first'],
-  [[0x42, 0x5a, 0x68], 'the file is compressed by bzip2: unpack it first']
-]
+const gzipMark = '1f8b'
+const zipMark = '504b0304'
+const utf8Mark = 'efbbbf'
 
 /** @throws ClusterError `invalid` with the line number */
 export async function* textLines(
@@ -60,7 +54,7 @@ export async function* textLines(
     if (line !== undefined && !isTolerant) throw notUtf8(line)
     return group
   }
-  for await (const chunk of asUtf8(unpacked(bytes, notes), notes)) {
+  for await (const chunk of asUtf8(bytes, notes)) {
     const end = chunk.lastIndexOf(lineFeed) + 1
     if (end > 0) {
       const group = groupOf(chunk.subarray(0, end - 1))
@@ -77,11 +71,6 @@ export async function* textLines(
   yield groupOf(new Uint8Array())
 }
 
-/** The text of a small file, without its byte-order mark. */
-export function textOfFile(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes).encoding).decode(bytes)
-}
-
 /** Decodes whole lines, so that no character is cut. */
 function decoded(block: Buffer, first: number): LineGroup {
   const lines = block.toString('utf8').split('\n')
@@ -95,11 +84,29 @@ function decoded(block: Buffer, first: number): LineGroup {
 }
 
 export function notUtf8(line: number): ClusterError {
-  return invalid(`line ${line} is not UTF-8: an editor has saved the file in another encoding, such as ANSI. Save it as UTF-8`)
+  // A binary file, such as an archive of zstd or xz, already fails in its first line.
+  const ifBinary = line === 1 ? ', or unpack it if it is an archive' : ''
+  return invalid(`line ${line} is not UTF-8: an editor has saved the file in another encoding, such as ANSI. Save it as UTF-8${ifBinary}`)
 }
 
-/** The same bytes, with at least `headBytes` in the first chunk if the file is that long. */
-async function* withHead(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+/** Unpacks the file, and converts it to UTF-8 without a byte-order mark. */
+async function* asUtf8(bytes: AsyncIterable<Uint8Array>, notes: TextNotes): AsyncGenerator<Uint8Array, void, undefined> {
+  await using rest = withHead(bytes)
+  const { value: head = new Uint8Array() } = await rest.next()
+  const mark = head.subarray(0, headBytes).toHex()
+  if (mark === zipMark) throw invalid('the file is a zip archive or a workbook: unpack it, or have the spreadsheet save the table as CSV')
+  const isPacked = mark.startsWith(gzipMark)
+  const markBytes = mark.startsWith(utf8Mark) ? 3 : 0
+  // A list begins with an ASCII character, so a zero byte in it shows UTF-16 even without a byte-order mark.
+  const encoding = head[0] === 0 ? 'utf-16be' : head[1] === 0 ? 'utf-16le' : encodingOf(head)
+  if (isPacked || markBytes > 0 || encoding !== 'utf-8') notes.isPlain = false
+  const all = prepended(head.subarray(markBytes), rest)
+  if (isPacked) yield* asUtf8(gunzipped(all), notes)
+  else yield* encoding === 'utf-8' ? all : converted(all, encoding)
+}
+
+/** Yields the same bytes, with at least `headBytes` in the first chunk if the file is that long. */
+async function* withHead(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, undefined, undefined> {
   let head: Uint8Array | undefined = new Uint8Array()
   for await (const chunk of bytes) {
     if (head !== undefined) head = Buffer.concat([head, chunk])
@@ -112,70 +119,28 @@ async function* withHead(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8
   if (head !== undefined) yield head
 }
 
-async function* unpacked(bytes: AsyncIterable<Uint8Array>, notes: TextNotes): AsyncGenerator<Uint8Array, void, undefined> {
-  let isFirst = true
-  const chunks = withHead(bytes)
-  for await (const chunk of chunks) {
-    const starts = (start: readonly number[]) => start.every((byte, index) => chunk[index] === byte)
-    if (isFirst) {
-      const other = otherFormats.find(([start]) => starts(start))
-      if (other !== undefined) throw invalid(other[1])
-      if (starts(gzip)) {
-        notes.isPlain = false
-        return yield* unpacked(gunzipped(chunk, chunks), notes)
-      }
-    }
-    isFirst = false
-    yield chunk
-  }
+async function* prepended(head: Uint8Array, rest: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  yield head
+  yield* rest
 }
 
-async function* gunzipped(head: Uint8Array, rest: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
-  const all = async function* () {
-    yield head
-    yield* rest
-  }
-  // An error of the source is also thrown by the returned stream.
-  const unzip = pipeline(all(), createGunzip(), () => {})
+async function* gunzipped(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
   try {
-    for await (const chunk of unzip) yield chunk
+    // The callback has nothing to do, because the returned stream also throws the errors of the source.
+    yield* pipeline(bytes, createGunzip(), () => {})
   } catch (error) {
     if (!String((error as NodeJS.ErrnoException).code).startsWith('Z_')) throw error
     throw invalid('the file is compressed by gzip, and cut off or damaged: make it again', error)
   }
 }
 
-async function* asUtf8(bytes: AsyncIterable<Uint8Array>, notes: TextNotes): AsyncGenerator<Uint8Array, void, undefined> {
-  let decoder: InstanceType<typeof TextDecoder> | undefined
-  let isFirst = true
-  for await (const chunk of withHead(bytes)) {
-    let tail = chunk
-    if (isFirst) {
-      const { encoding, bomBytes } = encodingOf(chunk)
-      notes.isPlain &&= encoding === 'utf-8' && bomBytes === 0
-      if (encoding !== 'utf-8') decoder = new TextDecoder(encoding, { fatal: true })
-      tail = chunk.subarray(bomBytes)
-      isFirst = false
-    }
-    yield decoder === undefined ? tail : converted(decoder, tail)
-  }
-  if (decoder !== undefined) yield converted(decoder)
-}
-
-function converted(decoder: InstanceType<typeof TextDecoder>, bytes?: Uint8Array): Uint8Array {
+async function* converted(bytes: AsyncIterable<Uint8Array>, encoding: TextEncoding): AsyncGenerator<Uint8Array, void, undefined> {
+  const decoder = new TextDecoder(encoding, { fatal: true })
   try {
-    return Buffer.from(bytes === undefined ? decoder.decode() : decoder.decode(bytes, { stream: true }))
+    for await (const chunk of bytes) yield Buffer.from(decoder.decode(chunk, { stream: true }))
+    decoder.decode()
   } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_ENCODING_INVALID_ENCODED_DATA') throw error
     throw invalid('the file begins as UTF-16, but goes on as something else: save it as UTF-8', error)
   }
-}
-
-/** Recognises the encoding by the byte-order mark. Without one, every other byte of UTF-16 text with JSON or CIDs is zero. */
-function encodingOf([a, b, c]: Uint8Array): { readonly encoding: 'utf-8' | 'utf-16le' | 'utf-16be'; readonly bomBytes: number } {
-  if (a === 0xef && b === 0xbb && c === 0xbf) return { encoding: 'utf-8', bomBytes: 3 }
-  if (a === 0xff && b === 0xfe) return { encoding: 'utf-16le', bomBytes: 2 }
-  if (a === 0xfe && b === 0xff) return { encoding: 'utf-16be', bomBytes: 2 }
-  if (a !== 0 && b === 0) return { encoding: 'utf-16le', bomBytes: 0 }
-  if (a === 0 && b !== 0 && b !== undefined) return { encoding: 'utf-16be', bomBytes: 0 }
-  return { encoding: 'utf-8', bomBytes: 0 }
 }

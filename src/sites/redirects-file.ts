@@ -4,9 +4,11 @@
  *
  * @see https://specs.ipfs.tech/http-gateways/web-redirects-file/
  */
+
+import { encodingOf } from '../text/encoding.ts'
 import { decodePath, encodeSegment, type Path, pathOf, withoutDots } from './paths.ts'
 import { type Address, expand, type Pattern, parsePattern } from './patterns.ts'
-import { encodingOf, type RuleFile, type RuleProblem, ruleLinesOf } from './rule-files.ts'
+import { type RuleFile, type RuleProblem, ruleLinesOf } from './rule-files.ts'
 
 export interface RedirectRule {
   readonly line: number

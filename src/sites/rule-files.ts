@@ -1,26 +1,27 @@
 /** What `_redirects` and `_headers` have in common: their encodings, their limits, and how their problems are reported. */
+import { textOfFile } from '../text/encoding.ts'
 
 export interface RuleFile<Rule> {
   readonly rules: readonly Rule[]
-  /** In the order of their lines. */
+  /** The problems are in the order of their lines. */
   readonly problems: readonly RuleProblem[]
 }
 
 export interface RuleProblem {
-  /** From 1. */
+  /** Lines are counted from 1. */
   readonly line: number
   /**
    * `ignored`: the line, or the part that the message names, has no effect. `unportable`: it works only under the cluster's names.
    * `password`: publishing the file reveals a secret.
    */
   readonly kind: 'ignored' | 'unportable' | 'password'
-  /** A clause. It quotes nothing from the file but the name of a header. */
+  /** The message is a clause. It quotes nothing from the file but the name of a header. */
   readonly message: string
 }
 
 export interface Line {
   readonly line: number
-  /** Trimmed. */
+  /** The line has no white space at its ends. */
   readonly text: string
 }
 
@@ -41,12 +42,6 @@ export function ruleLinesOf(file: Uint8Array): { readonly lines: readonly Line[]
 }
 
 export function ruleFileLinesOf(file: Uint8Array): Line[] {
-  const lines = new TextDecoder(encodingOf(file)).decode(file).split(/\r\n?|\n/)
+  const lines = textOfFile(file).split(/\r\n?|\n/)
   return lines.map((text, index) => ({ line: index + 1, text: text.trim() }))
-}
-
-/** Windows PowerShell writes UTF-16 with a byte order mark. */
-export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if (first === 0xff && second === 0xfe) return 'utf-16le'
-  return first === 0xfe && second === 0xff ? 'utf-16be' : 'utf-8'
 }

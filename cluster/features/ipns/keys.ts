@@ -9,9 +9,9 @@ import { createHash, createPrivateKey, createPublicKey, ECDH, type KeyObject, ra
 import { base36 } from 'multiformats/bases/base36'
 import { base58btc } from 'multiformats/bases/base58'
 import { invalid, tryParse } from '../../../src/errors.ts'
-import { textOfFile } from '../../../src/pin-files/text-file.ts'
 import { decodeFields, encodeFields } from '../../../src/runtime/protobuf.ts'
 import { tryPeerId } from '../../../src/text/codec.ts'
+import { textOfFile } from '../../../src/text/encoding.ts'
 
 export type KeyType = 'ed25519' | 'rsa' | 'secp256k1'
 /** What `ipfs key export --format` calls `libp2p-protobuf-cleartext` and `pem-pkcs8-cleartext`. */

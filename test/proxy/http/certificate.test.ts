@@ -125,6 +125,9 @@ test('files are read as Windows saves them', async () => {
       await writeFile(files.keyFile, saved(key), encoding)
       await readCertificate(files, 'api.restapi')
     }
+    // OpenSSL skips what stands outside the PEM block, so a remark there may be in any encoding.
+    await writeFile(files.certFile, `friendlyName: Zürich\n${cert}`, 'latin1')
+    await readCertificate(files, 'api.restapi')
   } finally {
     await rm(folder, { recursive: true, force: true })
   }

@@ -1,7 +1,7 @@
 /** Files as people have them: read where their meaning is certain, else refused in one sentence with the line. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gzipSync } from 'node:zlib'
+import { gzipSync, zstdCompressSync } from 'node:zlib'
 import { pinFromJson } from '../../../src/api/json/pins.ts'
 import { isFault } from '../../../src/errors.ts'
 import { exportLine, lineBytesMax } from '../../../src/pin-files/lines.ts'
@@ -50,6 +50,7 @@ test('JSON is read however it is laid out and encoded', async () => {
       `\ufeff${layout}`,
       utf16,
       utf16.subarray(2),
+      Buffer.from(utf16).swap16().subarray(2),
       Buffer.from(utf16).swap16(),
       gzipSync(layout),
       packed,
@@ -199,6 +200,9 @@ test('what is not certain is refused with its line and its cause', async () => {
     ['\n \n', /there are no pins in it/],
     [latin1, /^line 2 is not UTF-8: .* such as ANSI/],
     [gzipSync(good).subarray(0, -12), /compressed by gzip, and cut off or damaged/],
+    [zstdCompressSync(good), /^line 1 is not UTF-8: .* unpack it if it is an archive$/],
+    [Buffer.from(`\ufeff${good}`, 'utf16le').subarray(0, -1), /begins as UTF-16, but goes on as something else/],
+    [gzipSync(Buffer.from(`\ufeff${good}`, 'utf16le')).subarray(0, -12), /compressed by gzip, and cut off or damaged/],
     [Buffer.from('PK\u0003\u0004 and more'), /a zip archive or a workbook: .* as CSV/],
     [`["${a}" "${b}"]`, /^line 1: it is not a JSON document/],
     [`["${a}`, /^line 1: it is not a JSON document/],
