@@ -37,6 +37,9 @@ const legalComment = /^[ \t]*\/\*![\s\S]*?\*\//gm
 /** These packages contain code of others without its notice. @type {Readonly<Record<string, string>>} */
 const missingNotices = { undici: 'It contains llhttp, under the MIT licence: Copyright Fedor Indutny, 2018.' }
 
+/** These packages have no licence file, but a notice in the first comment of this file. @type {Readonly<Record<string, string>>} */
+const noticeFiles = { '@bufbuild/protobuf': 'dist/esm/wire/varint.js' }
+
 const packages = [...bundledPackages()].sort(([one], [other]) => (one < other ? -1 : 1))
 const sections = [
   [
@@ -62,6 +65,7 @@ function bundledPackages() {
       found.set(title, bundled)
       bundled.bundles.add(name)
       for (const file of licenceFiles(home, dirname(below))) bundled.licenceTexts.add(read(file))
+      if (below === noticeFiles[manifest.name]) bundled.licenceTexts.add(read(join(home, below)).split('\n/**')[0])
       for (const comment of read(join(home, below)).match(legalComment) ?? []) bundled.comments.add(comment.trim())
     }
   }

@@ -80,6 +80,7 @@ describe('the package', () => {
     for (const file of ['fastify/LICENSE', 'undici/lib/web/fetch/LICENSE'])
       assert.ok(text.includes((await readFile(resolve(import.meta.dirname, '../node_modules', file), 'utf8')).trim()), file)
     assert.match(text, /^\/\*! noble-ciphers - MIT License/m)
+    assert.match(text, /^\/\/ Copyright 2008 Google Inc\..*Redistributions in binary form.*covered by the above license\.$/ms)
     // libp2p has no licence file.
     assert.match(text, /^Copyright the authors of libp2p\. Licensed under Apache-2.0 OR MIT/m)
     assert.match(text, /^The text of Apache-2.0\n\nApache License.*END OF TERMS AND CONDITIONS/ms)

@@ -150,7 +150,7 @@ function entryOf(link: Link, block: Uint8Array): Entry {
 function linkNamesIn(block: Uint8Array): readonly Buffer[] {
   const [linksField, nameField] = [2, 2]
   const names: Buffer[] = []
-  readFields(block, { subject: 'the folder', isStrict: true }, (field, _, link) => {
+  readFields(block, (field, _, link) => {
     if (field !== linksField) return
     const name = decodeFields(link)?.get(nameField)
     names.push(name instanceof Uint8Array ? Buffer.from(name) : nothing)

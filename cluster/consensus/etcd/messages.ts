@@ -1,16 +1,16 @@
 /**
- * The part of etcd's API that the engine uses, as typed messages.
+ * Writes and reads the messages of that part of etcd's API which the engine uses.
  *
  * @see https://github.com/etcd-io/etcd/blob/main/api/etcdserverpb/rpc.proto
  */
-import { MessageWriter, type OnField, readFields } from '../../../src/runtime/protobuf.ts'
+import { MessageWriter, readFields } from '../../../src/runtime/protobuf.ts'
 
 export interface KeyValue {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** Revision of the last change. */
+  /** The key was last changed in this revision. */
   readonly changedAt: number
-  /** Revision in which the key was created. */
+  /** The key was created in this revision. */
   readonly createdAt: number
   /** How often it was written since it was created: the version, in the terms of etcd. */
   readonly writes: number
@@ -23,12 +23,12 @@ export interface RangeRequest {
   /** The end of the range, exclusive. Without it, the range is one key. */
   readonly end?: Uint8Array
   readonly limit?: number
-  /** Reads the past. Default: the present. */
+  /** The keys are read as they were in this revision. Without it, they are read as they are now. */
   readonly revision?: number
 }
 
 export interface RangeResponse {
-  /** Of the whole store when it was read. */
+  /** The whole store had this revision when it was read. */
   readonly revision: number
   readonly rows: readonly KeyValue[]
   /** There are more rows beyond the limit. */
@@ -37,10 +37,10 @@ export interface RangeResponse {
 
 /** What has to be true for a transaction to be carried out. */
 export type Comparison =
-  /** 0: the key is missing. */
+  /** A revision of 0 means that the key is missing. */
   | { readonly key: Uint8Array; readonly changedAt: number }
   | { readonly key: Uint8Array; readonly createdAt: number }
-  /** Never true for a missing key. */
+  /** A value never matches a missing key. */
   | { readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly key: Uint8Array; readonly isThere: true }
   | { readonly key: Uint8Array; readonly writesMin: number }
@@ -61,7 +61,7 @@ export interface TransactionResponse {
   /** etcd's Raft term, which grows with each election. */
   readonly term: number
   readonly isDone: boolean
-  /** Of the ranges that were asked for, in order. */
+  /** These answer the ranges that were asked for, in order. */
   readonly ranges: readonly RangeResponse[]
 }
 
@@ -69,7 +69,7 @@ export interface WatchResponse {
   readonly revision: number
   readonly isCanceled: boolean
   readonly reason: string
-  /** The revisions before this one are compacted. 0: the watch can continue. */
+  /** The revisions before this one are compacted. It is 0 if the watch can continue. */
   readonly compactedAt: number
   /** More events of the same revisions follow in the next message. */
   readonly isFragment: boolean
@@ -94,7 +94,7 @@ export function rangeRequest({ key, end, limit, revision }: RangeRequest): Uint8
   if (end !== undefined) message.data(2, end)
   if (limit !== undefined) message.number(3, limit)
   if (revision !== undefined) message.number(4, revision)
-  return message.bytes
+  return message.finish()
 }
 
 export function transactionRequest({ when, steps, otherwise = [] }: Transaction): Uint8Array {
@@ -102,7 +102,7 @@ export function transactionRequest({ when, steps, otherwise = [] }: Transaction)
   for (const one of when) message.message(1, inner => writeComparison(inner, one))
   for (const step of steps) message.message(2, inner => writeStep(inner, step))
   for (const step of otherwise) message.message(3, inner => writeStep(inner, step))
-  return message.bytes
+  return message.finish()
 }
 
 const [equal, greater] = [0, 1]
@@ -135,20 +135,20 @@ function writeStep(message: MessageWriter, step: Step): void {
 
 export function watchRequest({ key, end, from }: { key: Uint8Array; end: Uint8Array; from: number }): Uint8Array {
   const fragment = 8
-  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).number(fragment, 1)).bytes
+  return new MessageWriter().message(1, create => create.data(1, key).data(2, end).number(3, from).number(fragment, 1)).finish()
 }
 
 export function grantRequest({ id, seconds }: { readonly id: number; readonly seconds: number }): Uint8Array {
-  return new MessageWriter().number(1, seconds).number(2, id).bytes
+  return new MessageWriter().number(1, seconds).number(2, id).finish()
 }
 
-/** For a lease that is to be kept alive, or ended. */
+/** The same request keeps a lease alive or ends it. */
 export function leaseRequest(id: number): Uint8Array {
-  return new MessageWriter().number(1, id).bytes
+  return new MessageWriter().number(1, id).finish()
 }
 
 export function loginRequest({ user, password }: { readonly user: string; readonly password: string }): Uint8Array {
-  return new MessageWriter().text(1, user).text(2, password).bytes
+  return new MessageWriter().data(1, Buffer.from(user)).data(2, Buffer.from(password)).finish()
 }
 
 /** Asks for the status of a member, or which alarms are raised. */
@@ -160,7 +160,7 @@ export function readRange(message: Uint8Array): RangeResponse {
   const rows: KeyValue[] = []
   let revision = 0
   let hasMore = false
-  readMessage(message, (field, number, bytes) => {
+  readFields(message, (field, number, bytes) => {
     if (field === 1) revision = readHeader(bytes).revision
     else if (field === 2) rows.push(readKeyValue(bytes))
     else if (field === 3) hasMore = number !== 0
@@ -172,10 +172,10 @@ export function readTransaction(message: Uint8Array): TransactionResponse {
   const ranges: RangeResponse[] = []
   let header = { revision: 0, term: 0 }
   let isDone = false
-  readMessage(message, (field, number, bytes) => {
+  readFields(message, (field, number, bytes) => {
     if (field === 1) header = readHeader(bytes)
     else if (field === 2) isDone = number !== 0
-    else if (field === 3) readMessage(bytes, (kind, _, answer) => void (kind === 1 && ranges.push(readRange(answer))))
+    else if (field === 3) readFields(bytes, (kind, _, answer) => void (kind === 1 && ranges.push(readRange(answer))))
   })
   return { ...header, isDone, ranges }
 }
@@ -183,7 +183,7 @@ export function readTransaction(message: Uint8Array): TransactionResponse {
 export function readWatch(message: Uint8Array): WatchResponse {
   const events: WatchEvent[] = []
   const found = { revision: 0, isCanceled: false, reason: '', compactedAt: 0, isFragment: false }
-  readMessage(message, (field, number, bytes) => {
+  readFields(message, (field, number, bytes) => {
     if (field === 1) found.revision = readHeader(bytes).revision
     else if (field === 4) found.isCanceled = number !== 0
     else if (field === 5) found.compactedAt = number
@@ -197,7 +197,7 @@ export function readWatch(message: Uint8Array): WatchResponse {
 /** @returns seconds that the lease has left; 0 if there is no such lease */
 export function readLease(message: Uint8Array): number {
   let seconds = 0
-  readMessage(message, (field, number) => void (field === 3 && (seconds = number)))
+  readFields(message, (field, number) => void (field === 3 && (seconds = number)))
   return seconds
 }
 
@@ -205,8 +205,8 @@ export function readLease(message: Uint8Array): number {
 export function readAlarms(message: Uint8Array): boolean {
   const noSpace = 1
   let isFull = false
-  readMessage(message, (field, _, alarm) => {
-    if (field === 2) readMessage(alarm, (kind, number) => void (kind === 2 && number === noSpace && (isFull = true)))
+  readFields(message, (field, _, alarm) => {
+    if (field === 2) readFields(alarm, (kind, number) => void (kind === 2 && number === noSpace && (isFull = true)))
   })
   return isFull
 }
@@ -214,7 +214,7 @@ export function readAlarms(message: Uint8Array): boolean {
 /** Alarms are among the errors of a status, as text such as `memberID:1 alarm:NOSPACE`. */
 export function readStatus(message: Uint8Array): { readonly version: string; readonly isFull: boolean } {
   const found = { version: '', isFull: false }
-  readMessage(message, (field, _, bytes) => {
+  readFields(message, (field, _, bytes) => {
     if (field === 2) found.version = Buffer.from(bytes).toString()
     else if (field === 8) found.isFull ||= Buffer.from(bytes).includes('NOSPACE')
   })
@@ -223,13 +223,13 @@ export function readStatus(message: Uint8Array): { readonly version: string; rea
 
 export function readLogin(message: Uint8Array): string {
   let token = ''
-  readMessage(message, (field, _, bytes) => void (field === 2 && (token = Buffer.from(bytes).toString())))
+  readFields(message, (field, _, bytes) => void (field === 2 && (token = Buffer.from(bytes).toString())))
   return token
 }
 
 function readHeader(message: Uint8Array): { revision: number; term: number } {
   const header = { revision: 0, term: 0 }
-  readMessage(message, (field, number) => {
+  readFields(message, (field, number) => {
     if (field === 3) header.revision = number
     else if (field === 4) header.term = number
   })
@@ -239,7 +239,7 @@ function readHeader(message: Uint8Array): { revision: number; term: number } {
 function readKeyValue(message: Uint8Array): KeyValue {
   let [key, value]: [Uint8Array, Uint8Array] = [empty, empty]
   let [createdAt, changedAt, writes, lease] = [0, 0, 0, 0]
-  readMessage(message, (field, number, bytes) => {
+  readFields(message, (field, number, bytes) => {
     if (field === 1) key = bytes
     else if (field === 2) createdAt = number
     else if (field === 3) changedAt = number
@@ -253,7 +253,7 @@ function readKeyValue(message: Uint8Array): KeyValue {
 function readEvent(message: Uint8Array): WatchEvent {
   let isDeletion = false
   let row: KeyValue = { key: empty, value: empty, createdAt: 0, changedAt: 0, writes: 0, lease: 0 }
-  readMessage(message, (field, number, bytes) => {
+  readFields(message, (field, number, bytes) => {
     if (field === 1) isDeletion = number !== 0
     else if (field === 2) row = readKeyValue(bytes)
   })
@@ -261,9 +261,3 @@ function readEvent(message: Uint8Array): WatchEvent {
 }
 
 const empty = new Uint8Array()
-
-const readOptions = { subject: 'a message of etcd', isStrict: false }
-
-export function readMessage(message: Uint8Array, onField: OnField): void {
-  readFields(message, readOptions, onField)
-}

@@ -2,7 +2,7 @@
  * Signs and verifies IPNS records, of names and of published lists. The key is not in Kubo, because any peer must be able to take over: two
  * Kubos with the same key would give the same sequence number to different values, and one would be lost.
  *
- * Records are encoded without a library, because that takes little code. Tests check them against Kubo and the `ipns` package.
+ * The fields of a record are put together here, because that takes little code. Tests check them against Kubo and the `ipns` package.
  * Only `signatureV2`, which covers all fields, is accepted.
  *
  * @see https://specs.ipfs.tech/ipns/ipns-record/

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { EtcdConnection } from '../../../../cluster/consensus/etcd/connection.ts'
 import { Keys } from '../../../../cluster/consensus/etcd/keys.ts'
-import { readMessage, readWatch } from '../../../../cluster/consensus/etcd/messages.ts'
+import { readWatch } from '../../../../cluster/consensus/etcd/messages.ts'
 import { requireNoGap, StallDetector, WatchGapError } from '../../../../cluster/consensus/etcd/watch-gaps.ts'
 import { encodeOperation } from '../../../../cluster/state/operations.ts'
-import { MessageWriter } from '../../../../src/runtime/protobuf.ts'
+import { MessageWriter, readFields } from '../../../../src/runtime/protobuf.ts'
 import { inline } from '../../../support/cids.ts'
 import { withoutEtcd } from '../../../support/etcd.ts'
 import { type EtcdPeer, EtcdPeers } from '../../../support/etcd-peers.ts'
@@ -133,10 +133,10 @@ function without(message: Uint8Array, isLost: (at: number) => boolean): Uint8Arr
   const eventField = 11
   const rest = new MessageWriter()
   let at = 0
-  readMessage(message, (field, number, bytes) => {
+  readFields(message, (field, number, bytes) => {
     if (field === eventField && isLost(at++)) return
     if (bytes.length > 0) rest.data(field, bytes)
     else rest.number(field, number)
   })
-  return rest.bytes
+  return rest.finish()
 }
