@@ -1,4 +1,5 @@
 /** The CIDs of blocks. They are always in version 1, whose text is several times faster to read and write than that of version 0. */
+import { CID } from 'multiformats/cid'
 import { textOfCid } from '../text/base32.ts'
 import { cidBytes, multihashOf } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
@@ -9,7 +10,7 @@ export const emptyCid = 'bafkqaaa' as Cid
 /** The root of an unused MFS. */
 export const emptyFolderCid = 'QmUNLLsPACCz1vLxQVkXqqLX5R1X345qqfHbsf67hvA3Nn' as Cid
 
-/** The CID in version 1: the key of a block in a walk. */
+/** Returns the CID in version 1, which is the key of a block in a walk. */
 export function blockCid(cid: Cid): Cid {
   return cid.startsWith('Q') ? blockCidOf(cidBytes(cid)) : cid
 }
@@ -28,7 +29,7 @@ export function isRaw(cid: Cid): boolean {
   return bytes[0] === 1 && bytes[1] === rawCodec
 }
 
-/** The same bytes without links. Kubo stores a block by its hash alone, so it finds it under this CID too. */
+/** Names the same bytes as a raw block, which has no links. Kubo stores a block by its hash alone, so it finds it under this CID too. */
 export function rawCid(cid: Cid): Cid {
   return cid.startsWith('bafk') ? cid : blockCidOf(withCodec(rawCodec, multihashOf(cid)))
 }
@@ -42,34 +43,22 @@ export function withCodec(codec: number, multihash: Uint8Array): Uint8Array {
   return bytes
 }
 
-/** The codes of the codec and the hash function, and the digest, which must not be changed. */
+/** Returns the codes of the codec and the hash function, and the digest, which must not be changed. */
 export function partsOf(cid: Cid): { readonly codec: number; readonly hash: number; readonly digest: Uint8Array } {
-  const bytes = cidBytes(blockCid(cid))
-  const codec = varintAt(bytes, 1)
-  const hash = varintAt(bytes, codec.end)
-  return { codec: codec.value, hash: hash.value, digest: bytes.subarray(varintAt(bytes, hash.end).end) }
+  const bytes = cidBytes(cid)
+  const { codec, multihashCode, digestSize, size } = CID.inspectBytes(bytes)
+  return { codec, hash: multihashCode, digest: bytes.subarray(size - digestSize) }
 }
 
 /** The bytes of a block that its CID contains, by the identity hash. No Kubo stores such a block, and no source is asked for it. */
 export function inlineBytes(cid: Cid): Uint8Array | undefined {
-  // The usual prefixes of raw, dag-pb and dag-cbor with SHA-256.
+  // Most CIDs are raw, dag-pb or dag-cbor with SHA-256, which their prefixes show without decoding.
   if (/^baf(kr|yb|yr)ei/.test(cid)) return undefined
   const { hash, digest } = partsOf(cid)
   return hash === 0 ? digest : undefined
 }
 
-/** The length of the CID with which `bytes` begin, if it is well-formed. */
+/** Returns the length of the CID with which `bytes` begin. @throws RangeError if they do not begin as a CID does */
 export function cidLength(bytes: Uint8Array): number {
-  if (bytes[0] === 0x12) return 34
-  const digest = varintAt(bytes, varintAt(bytes, varintAt(bytes, 1).end).end)
-  return digest.end + digest.value
-}
-
-function varintAt(bytes: Uint8Array, start: number): { readonly value: number; readonly end: number } {
-  let value = 0
-  for (let at = start, factor = 1; ; factor *= 128) {
-    const byte = bytes[at++] ?? 0
-    value += (byte & 127) * factor
-    if (byte < 128 || at - start === 8) return { value, end: at }
-  }
+  return CID.inspectBytes(bytes).size
 }

@@ -1,4 +1,5 @@
-/** The framing of a CAR: each section begins with its length as a varint. Runs in browsers too. */
+/** The framing of a CAR: each section begins with its length as a varint. This file also runs in browsers. */
+import { varint } from 'multiformats'
 import { invalid, tryParse } from '../errors.ts'
 import { cidBytes } from '../text/codec.ts'
 import { blockCidOf, cidLength } from './cids.ts'
@@ -14,21 +15,18 @@ export function sectionHead({ cid, bytes }: Block): Uint8Array {
   return framed(cidBytes(cid), bytes.length)
 }
 
-/** `start`, after the length of a section in which `restBytes` follow it. */
+/** Puts the length of a section before `start`. The section consists of `start` and `restBytes` more bytes. */
 export function framed(start: Uint8Array, restBytes = 0): Uint8Array {
-  const varint: number[] = []
-  let rest = start.length + restBytes
-  for (; rest > 0x7f; rest >>>= 7) varint.push((rest & 0x7f) | 0x80)
-  varint.push(rest)
-  const head = new Uint8Array(varint.length + start.length)
-  head.set(varint)
-  head.set(start, varint.length)
+  const length = start.length + restBytes
+  const lengthBytes = varint.encodingLength(length)
+  const head = varint.encodeTo(length, new Uint8Array(lengthBytes + start.length))
+  head.set(start, lengthBytes)
   return head
 }
 
 /** @throws ClusterError `invalid` */
 export function blockOfSection(section: Uint8Array): Block {
-  const length = cidLength(section)
+  const length = tryParse(() => cidLength(section)) ?? Number.POSITIVE_INFINITY
   const cid = length <= cidBytesMax ? tryParse(() => blockCidOf(section.subarray(0, length))) : undefined
   if (cid === undefined) throw invalid('a section of the CAR does not begin with a CID')
   return { cid, bytes: section.subarray(length) }
@@ -37,7 +35,7 @@ export function blockOfSection(section: Uint8Array): Block {
 /** A stream of bytes, whose chunks may come in groups (`unjoined`). */
 export type Chunks = AsyncIterable<Uint8Array | readonly Uint8Array[]> | Iterable<Uint8Array>
 
-/** Memory for a section. It need not be cleared. */
+/** Returns memory for a section, which need not be cleared. */
 export type Allocate = (length: number) => Uint8Array
 
 /** Splits a stream into sections. Each is copied once, so it keeps no chunk in memory. */

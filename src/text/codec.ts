@@ -196,9 +196,7 @@ export function asDagPb(cid: Cid): Cid {
 /** The multihash, by which Kubo stores a block whatever the version and the codec of its CID. @returns shared bytes, which must not be changed */
 export function multihashOf(cid: Cid): Uint8Array {
   const bytes = cidBytes(cid)
-  if (bytes[0] === 0x12) return bytes
-  // The version takes one byte, and the codec is a varint.
-  return bytes.subarray(bytes.findIndex((byte, at) => at > 0 && byte < 0x80) + 1)
+  return bytes.subarray(-CID.inspectBytes(bytes).multihashSize)
 }
 
 /** The same CID is decoded several times within milliseconds, for rows and for messages. */

@@ -1,5 +1,6 @@
 /** The index of one pack: where each block lies in it, and its links. With the links, a DAG can be walked without reading a pack. */
 import { createHash } from 'node:crypto'
+import { varint } from 'multiformats'
 import { blockCidOf, cidLength } from '../../../src/blocks/cids.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
@@ -65,10 +66,9 @@ export function parseIndex(pack: { readonly name: string; readonly bytes: number
 
 /** The bytes of a block in its pack, with the length and the CID before them. */
 export function sectionOf({ cid, offset, size }: Omit<Entry, 'links'>): ByteRange {
-  // Base32, after the letter that names it.
+  // The text is one letter that names the base, and then five bits for each digit.
   const cidSize = ((cid.length - 1) * 5) >> 3
-  const varintSize = Math.ceil((32 - Math.clz32(cidSize + size)) / 7)
-  return [offset - cidSize - varintSize, offset + size]
+  return [offset - cidSize - varint.encodingLength(cidSize + size), offset + size]
 }
 
 export function packLinks(links: readonly Cid[]): Uint8Array {

@@ -6,6 +6,8 @@
  * @see RocksDB 6.17, `table/format.cc` and `table/block_based/block_builder.cc`
  */
 import { join } from 'node:path'
+import { varint } from 'multiformats'
+import { tryParse } from '../../../src/errors.ts'
 import { readBytesIfExists } from '../../../src/runtime/files.ts'
 import { TimeSlicer } from '../../../src/runtime/time-slicer.ts'
 import { StoreDamage } from './damage.ts'
@@ -68,8 +70,9 @@ export async function isTableIntact(file: Buffer, slicer: TimeSlicer, format: Ta
   const footer = new Reader(file.subarray(blocks.length + handlesAt))
   // The first index lists the filter, and the second one the blocks of rows.
   for (const hasLengths of [true, hasValueLengths]) {
-    const index = footer.handle()
-    if (!isBlockIntact(blocks, index)) return false
+    // The footer has no checksum, so its damage may show as an invalid varint.
+    const index = tryParse(() => footer.handle())
+    if (index === undefined || !isBlockIntact(blocks, index)) return false
     const stored = blocks.subarray(index.start, index.end)
     for (const block of handlesIn(blocks[index.end] === snappyCompression ? uncompress(stored) : stored, { hasLengths })) {
       if (slicer.isOver) await slicer.next()
@@ -156,8 +159,9 @@ class Reader {
   }
 
   varint(): number {
-    const byte = this.#bytes[this.#at++] ?? 0
-    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * this.varint()
+    const [value, length] = varint.decode(this.#bytes, this.#at)
+    this.#at += length
+    return value
   }
 
   handle(): BlockHandle {

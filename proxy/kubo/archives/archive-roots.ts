@@ -4,6 +4,7 @@
  * @see https://ipld.io/specs/transport/car/
  */
 import { decodeFirst } from 'cborg'
+import { varint } from 'multiformats'
 import { cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 
@@ -26,8 +27,7 @@ export function dataRangeOf(beginning: Buffer): { readonly start: number; readon
 export function archiveRoots(beginning: Buffer): readonly Cid[] | undefined {
   try {
     const header = beginning.subarray(dataRangeOf(beginning).start)
-    // The header begins with its length as a varint, whose last byte is the first below 0x80.
-    const lengthBytes = header.findIndex(byte => byte < 0x80) + 1
+    const [_length, lengthBytes] = varint.decode(header)
     // In CBOR a CID has tag 42 and begins with a zero byte.
     const tags = { 42: (read: () => unknown) => cidFromBytes((read() as Uint8Array).subarray(1)) }
     const [{ roots }] = decodeFirst(header.subarray(lengthBytes), { tags }) as [{ roots?: unknown }, Uint8Array]
