@@ -30,7 +30,7 @@ const owners: readonly (readonly [RegExp, RegExp])[] = [
   [/^fastify$/, /^proxy\//],
   [/^(ipfs-unixfs-importer|@fastify\/busboy)$/, /^cli\/up\/built-in-node\//],
   [/^kubo-rpc-client$/, /^cli\/up\/local-kubo\.ts$/],
-  [/^jsonc-parser$/, /^cli\/config\/json-edit\.ts$/],
+  [/^jsonc-parser$/, /^(cli\/config\/json-edit|src\/pin-files\/json-syntax-error)\.ts$/],
   [/^yargs/, /^cli\//],
   [/^@prometheus-io\/client$/, /^proxy\/metrics\//]
 ]

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { readFile, realpath } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { cannotStart, reasonOf } from '../../src/errors.ts'
+import { type ClusterError, cannotStart, reasonOf, tryParse } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 import { syncFolder, writeAtomically } from '../../src/runtime/files.ts'
 import { codeOf } from '../files.ts'
@@ -33,7 +33,17 @@ export function configFileOf(folder: string): string {
 
 /** @throws ClusterError `cannot_start` if the file is missing, unreadable or not JSON, or has an unknown key or an invalid value */
 export async function loadConfig(file: string, variables: Variables = environment()): Promise<ParsedConfig> {
-  return parseConfig(await textOf(file), { file, variables: await withValuesOfFiles(variables) })
+  const text = await textOf(file)
+  if (tryParse(() => JSON.parse(text)) === undefined) throw await notJson(file, text)
+  return parseConfig(text, { file, variables: await withValuesOfFiles(variables) })
+}
+
+async function notJson(file: string, text: string): Promise<ClusterError> {
+  // The second parser is loaded only for a file that has an error.
+  const { syntaxErrorPosition } = await import('../../src/pin-files/json-syntax-error.ts')
+  const position = syntaxErrorPosition(text)
+  const where = position ? ` at line ${position.line}, column ${position.column}` : ''
+  return cannotStart(`${file} is not JSON${where}: look there for a missing or extra comma, quote or bracket`)
 }
 
 const names = ['CLUSTER_ID', 'CLUSTER_PRIVATEKEY', ...configKeys.map(({ row }) => row.variable)]
@@ -103,7 +113,7 @@ export async function writeConfig(file: string, changes: ConfigChanges, { replac
  * @throws ClusterError `cannot_start`
  */
 export async function editConfig(file: string, change: Readonly<Record<string, unknown>>): Promise<void> {
-  // Loaded here, because most commands only read the file.
+  // The editor is loaded here, because most commands only read the file.
   const { withJsonValue } = await import('./json-edit.ts')
   const text = Object.entries(change).reduce(
     (text, [path, value]) => {

@@ -4,7 +4,6 @@
  */
 
 import { type ClusterError, cannotStart } from '../../src/errors.ts'
-import { syntaxErrorPosition } from '../../src/pin-files/json-syntax-error.ts'
 import { areValidFactors, expectedFactors } from '../../src/policy.ts'
 import { editDistance } from '../../src/text/near-miss.ts'
 import { autoBases, type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
@@ -41,11 +40,13 @@ const longestKey = 100
 const servers = ['restapi', 'ipfsproxy', 'pinsvcapi', optInServer]
 
 /**
+ * @param text must be valid JSON
  * @param source.file its name, for errors
  * @throws ClusterError `cannot_start`
  */
 export function parseConfig(text: string, { file, variables }: { file: string; variables: Variables }): ParsedConfig {
-  const json = objectOf(text, file)
+  const json: unknown = JSON.parse(text)
+  if (!isRecord(json)) throw cannotStart(`${file} is ${sortOf(json)}, expected a JSON object with sections such as "cluster"`)
   const found = read(json, file)
   const set = new Map(fromVariables(variables))
   const values = new Map<ConfigKey, unknown>([...configKeys.map(key => [key, key.row.default] as const), ...found.values, ...set])
@@ -180,20 +181,6 @@ export function put(target: Record<string, unknown>, [first, ...rest]: readonly 
   if (first === undefined) return
   if (rest.length === 0) target[first] = value
   else put((target[first] ??= {}) as Record<string, unknown>, rest, value)
-}
-
-/** Parses the text. @throws ClusterError `cannot_start` with the line and the column */
-function objectOf(text: string, file: string): Readonly<Record<string, unknown>> {
-  let json: unknown
-  try {
-    json = JSON.parse(text)
-  } catch {
-    const key = syntaxErrorPosition(text)
-    const where = key ? ` at line ${key.line}, column ${key.column}` : ''
-    throw cannotStart(`${file} is not JSON${where}: look there for a missing or extra comma, quote or bracket`)
-  }
-  if (!isRecord(json)) throw cannotStart(`${file} is ${sortOf(json)}, expected a JSON object with sections such as "cluster"`)
-  return json
 }
 
 interface FileValues {

@@ -3,7 +3,7 @@
 import { changeOfDocument, changeOfLine, unreadableChange } from '../api/json/changes.ts'
 import { invalid } from '../errors.ts'
 import type { WishedChange } from '../types.ts'
-import { JsonDocuments } from './json-documents.ts'
+import type { JsonDocuments } from './json-documents.ts'
 import { lineBytesMax } from './lines.ts'
 import { notUtf8, textLines } from './text-file.ts'
 
@@ -14,16 +14,17 @@ import { notUtf8, textLines } from './text-file.ts'
  * @throws ClusterError `invalid` with the line number
  */
 export async function* changesInFile(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<WishedChange, void, undefined> {
-  /** `null`: a change on each line. */
+  /** It is `null` if each line has one change. */
   let documents: JsonDocuments | null | undefined
-  /** The pieces so far of a long line with one change. */
+  /** This collects the pieces of a long line with one change. */
   let begun = { text: '', isUtf8: true }
   const groups = textLines(bytes, { isPlain: true }, { inPieces: true, isTolerant: true })
   for await (const { lines, first, isPiece = false, undecodable } of groups) {
     for (const [at, text] of lines.entries()) {
       const line = first + at
       if (begun.text === '' && text.trim() === '') continue
-      if (documents === undefined) documents = isOtherLayout(text) ? new JsonDocuments() : null
+      // The reader is loaded here, because it brings a library that most commands do not need.
+      if (documents === undefined) documents = isOtherLayout(text) ? new (await import('./json-documents.ts')).JsonDocuments() : null
       if (documents !== null) {
         if (undecodable?.has(line)) throw notUtf8(line)
         for (const { value } of documents.take(text, line, isPiece)) yield changeOfDocument(value)

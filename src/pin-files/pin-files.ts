@@ -2,6 +2,8 @@
  * Reads pins from files: exports of any version, lists of `ipfs-cluster-ctl`, `ipfs` and pinning services, one CID on each line, and tables
  * with a column of CIDs. Input that is unclear is refused with its line number, and nothing is skipped silently. Uses constant memory and
  * linear time.
+ *
+ * The readers of JSON and of tables are imported when a file needs them, because they bring libraries that would slow every command's start.
  */
 
 import { fromHeaderText, streamErrorTrailer } from '../api/json/fault.ts'
@@ -13,7 +15,6 @@ import { shorten, tryCid } from '../text/codec.ts'
 import { nearMiss } from '../text/near-miss.ts'
 import { typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
-import { JsonDocuments } from './json-documents.ts'
 import { type ServicePage, type ServiceUpload, servicePageOf, serviceUploadOf } from './service-lists.ts'
 import { unstatedIn } from './stated-fields.ts'
 import { mayHaveCid, PinTable } from './tables.ts'
@@ -53,7 +54,7 @@ export interface PinFileNotes {
 
 interface Reader {
   /** @param isPiece the line continues in the next text. Only JSON may have such long lines. */
-  read(text: string, line: number, isPiece: boolean): readonly Pin[]
+  read(text: string, line: number, isPiece: boolean): readonly Pin[] | Promise<readonly Pin[]>
   /** Must be called after the last line. @param line its number */
   end?(line: number): void
 }
@@ -71,8 +72,8 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
       line++
       for (const part of partsOf(text)) {
         if (part === '' || part.trim() === '' || (reader === undefined && isComment(part))) continue
-        reader ??= readerOf(part, line, notes)
-        for (const pin of reader.read(part, line, isPiece)) {
+        reader ??= await readerOf(part, line, notes)
+        for (const pin of await reader.read(part, line, isPiece)) {
           pins++
           if (pin.unstated !== undefined) notes.isPartial = true
           yield pin
@@ -175,7 +176,7 @@ export function pinsOfExport(bytes: AsyncIterable<Uint8Array>): { readonly pins:
 }
 
 /** Chooses the reader by the first line that is not empty. The reader still has to read this line. */
-function readerOf(text: string, line: number, notes: PinFileNotes): Reader {
+async function readerOf(text: string, line: number, notes: PinFileNotes): Promise<Reader> {
   if (notes.takesOnlyPins || /^\s*[{[]/.test(text)) return jsonReader(notes)
   notes.isExport = false
   // The name after a CID may look like the header of a table.
@@ -188,9 +189,9 @@ const titleLinesMax = 100
 
 /** Chooses by the first line, which is not the header of a table. The reader still has to read this line. */
 function listOrTitle(text: string, line: number, notes: PinFileNotes): Reader {
-  if (mayHaveCid(text)) return listReader(notes)
+  if (isComment(text) || mayHaveCid(text)) return listReader(notes)
   try {
-    listReader({ ...notes }).read(text, line, false)
+    at(line, () => pinsOfListLine(text, { ...notes }))
     return listReader(notes)
   } catch (refusal) {
     return belowTitle(refusal, notes)
@@ -224,19 +225,20 @@ function afterSeparator(notes: PinFileNotes): Reader {
   let reader: Reader | undefined
   let isFirst = true
   return {
-    read(text, line, isPiece) {
+    async read(text, line, isPiece) {
       if (isFirst) {
         isFirst = false
         return []
       }
-      reader ??= readerOf(text, line, notes)
+      reader ??= await readerOf(text, line, notes)
       return reader.read(text, line, isPiece)
     },
     end: line => reader?.end?.(line)
   }
 }
 
-function jsonReader(notes: PinFileNotes): Reader {
+async function jsonReader(notes: PinFileNotes): Promise<Reader> {
+  const { JsonDocuments } = await import('./json-documents.ts')
   const documents = new JsonDocuments()
   return {
     read: (text, line, isPiece) =>

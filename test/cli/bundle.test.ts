@@ -59,7 +59,7 @@ test('packages that are loaded late have all their exports', async () => {
   }
 })
 
-test('ordinary commands load none of the packages for Kubo, uploads and editing JSON', async () => {
+test('ordinary commands load none of the packages for Kubo, uploads and file formats', async () => {
   // A text from each of kubo-rpc-client, ipfs-unixfs-importer, @fastify/busboy and jsonc-parser.
   const texts = ['js-kubo-rpc-client', 'unixfs:importer:progress', 'Unexpected end of multipart data', 'allowTrailingComma']
   const foundIn = async (files: readonly string[]) => {

@@ -268,11 +268,6 @@ suite('variables go over the file', () => {
 
 suite('a mistake is one sentence with the key, what was found and what is expected', () => {
   const mistakes: readonly (readonly [unknown, string | RegExp])[] = [
-    [
-      '{"cluster": {"peername": "a" "b"}}',
-      'service.json is not JSON at line 1, column 30: look there for a missing or extra comma, quote or bracket'
-    ],
-    ['', /^service\.json is not JSON at line 1, column 1:/],
     [[], 'service.json is a list, expected a JSON object with sections such as "cluster"'],
     [{ cluster: 'x' }, 'service.json: cluster is text, expected a section, that is a JSON object'],
     [
@@ -335,7 +330,6 @@ suite('a mistake is one sentence with the key, what was found and what is expect
       refusal({}, { CLUSTER_SECRET: 'hunter2' }),
       refusal({ cluster: 'hunter2' }),
       refusal('"hunter2"'),
-      refusal('{"cluster": {"secret": "hunter2}}'),
       refusal({ api: { restapi: { basic_auth_credentials: { ann: ['hunter2'] } } } }),
       refusal({ api: { restapi: { headers: { authorization: 'hunter2' } } } })
     ]

@@ -25,6 +25,23 @@ test('what is written is read again, warns of nothing, and is for its owner only
   assert.deepEqual(await readdir(folder.path), ['service.json'])
 })
 
+test('a syntax error is named by its line and column, and nothing of the file is quoted', async () => {
+  await using folder = await temporaryFolder()
+  const file = join(folder.path, 'service.json')
+  const mistakes = [
+    ['{"cluster": {"peername": "a" "b"}}', ' at line 1, column 30'],
+    ['{\r\n  "cluster": {"secret": hunter2}\r\n}', ' at line 2, column 25'],
+    ['{"cluster": {"secret": "hunter2}}', ' at line 1, column 24'],
+    ['', ' at line 1, column 1'],
+    ['['.repeat(100_000), '']
+  ] as const
+  for (const [text, where] of mistakes) {
+    await writeFile(file, text)
+    const message = `${file} is not JSON${where}: look there for a missing or extra comma, quote or bracket`
+    await assert.rejects(loadConfig(file, {}), error => isFault(error, 'cannot_start') && error.message === message)
+  }
+})
+
 test('a new file leaves the Kubo of the IPFS proxy unset, so that it is the one of the peer', () => {
   const sectionOf = (changes: Parameters<typeof formatConfig>[0]) => JSON.parse(formatConfig(changes)).api.ipfsproxy
   const kubo = parseMultiaddr('/dns4/kubo/tcp/5001')

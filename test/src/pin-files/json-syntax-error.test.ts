@@ -32,7 +32,7 @@ test('the position is where the syntax error begins', () => {
     ['{"a": 1}\n\n x', 3, 2],
     ["{'a': 1}", 1, 2],
     ['{"a": "x', 1, 7],
-    ['[01]', 1, 2]
+    ['[01]', 1, 3]
   ]
   for (const [text, line, column] of places) assert.deepEqual(syntaxErrorPosition(text), { line, column }, text)
 })

@@ -228,6 +228,8 @@ test('what is not certain is refused with its line and its cause', async () => {
     [`${good}${good.slice(0, 90)}`, /^line 2: what begins there has no end: the file is cut off/],
     [`[${good.trim()},\n`, /^line 1: what begins there has no end/],
     [`${good}{"cid":"${a}"\n${good}`, /^line 2: it is not a JSON document/],
+    [`${good}{\r\n  "cid": "${a}"\r\n  "name": "n"\r\n}`, /^line 4: it is not a JSON document/],
+    [`${good}{"cid":${'['.repeat(100_000)},${']'.repeat(100_000)}}`, /^line 2: it is not a JSON document/],
     [`${good}{"cid":"${a}",}\n${good}`, /^line 2: it is not a JSON document/],
     [`${good}\n{"cid":"${a}","naem":"x"}`, /^line 3: the field "naem" is not known: did you mean "name"/],
     [`{"cid":"${a}","title":"x"}`, /^line 1: the field "title" is not known: a pin has .*name/],
