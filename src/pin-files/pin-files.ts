@@ -13,18 +13,17 @@ import { textField, texts } from '../api/json/values.ts'
 import { ClusterError, invalid, messageOf } from '../errors.ts'
 import { shorten, tryCid } from '../text/codec.ts'
 import { nearMiss } from '../text/near-miss.ts'
-import { typedCid, typedTarget } from '../text/typed-cid.ts'
+import { mayHaveCid, typedCid, typedTarget } from '../text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../types.ts'
 import { type ServicePage, type ServiceUpload, servicePageOf, serviceUploadOf } from './service-lists.ts'
 import { unstatedIn } from './stated-fields.ts'
-import { mayHaveCid, PinTable } from './tables.ts'
 import { textLines } from './text-file.ts'
 
-/** Observations about the file, filled in while it is read. */
+/** These notes are filled in while the file is read. */
 export interface PinFileNotes {
-  /** Whether the file is an export of this version: UTF-8, one pin on each line. Valid after the last pin. */
+  /** Whether the file is an export of this version: UTF-8, one pin on each line. It is valid after the last pin. */
   isExport: boolean
-  /** Whether the file only lists CIDs, as a table, a Kubo or a service does, and has no JSON of a pin. Valid after the last pin. */
+  /** Whether the file only lists CIDs, as a table, a Kubo or a service does, and has no JSON of a pin. It is valid after the last pin. */
   isList: boolean
   /** Whether a pin in it states only some of its fields. */
   isPartial?: boolean
@@ -55,7 +54,7 @@ export interface PinFileNotes {
 interface Reader {
   /** @param isPiece the line continues in the next text. Only JSON may have such long lines. */
   read(text: string, line: number, isPiece: boolean): readonly Pin[] | Promise<readonly Pin[]>
-  /** Must be called after the last line. @param line its number */
+  /** Call this after the last line. @param line its number */
   end?(line: number): void
 }
 
@@ -110,7 +109,7 @@ export interface Listed extends Pick<Pin, 'cid' | 'matched'> {
   readonly entry?: string
 }
 
-/** As {@link cidsInFile}. */
+/** Reads the same files as {@link cidsInFile}, and also yields which requests each line is about. */
 export async function* listedInFile(bytes: AsyncIterable<Uint8Array>, { onNote }: ListOptions = {}): AsyncIterable<Listed> {
   const notes: PinFileNotes = { isExport: true, isList: false, indirect: 0, needsOnlyCids: true }
   yield* pinsInFile(bytes, notes)
@@ -124,7 +123,7 @@ export function skippedAbove(headerLine: number): string {
 
 /**
  * CIDs and paths, one on each line. Lines with more fields are refused, because those would be lost.
- * @param advice the way on for such a line
+ * @param advice tells the user what to do with such a line
  * @throws ClusterError `invalid` with the line number, `refused` if there are none
  */
 export async function* targetsInFile(
@@ -181,10 +180,11 @@ async function readerOf(text: string, line: number, notes: PinFileNotes): Promis
   notes.isExport = false
   // The name after a CID may look like the header of a table.
   if (tryCid(/\S+/.exec(text)?.[0] ?? '') !== undefined) return listReader(notes)
-  return /^\s*"?sep=.?"?\s*$/i.test(text) ? afterSeparator(notes) : (tableReader(text, line, notes) ?? listOrTitle(text, line, notes))
+  if (/^\s*"?sep=.?"?\s*$/i.test(text)) return afterSeparator(notes)
+  return (await tableReader(text, line, notes)) ?? listOrTitle(text, line, notes)
 }
 
-/** The most lines above the header of a table. */
+/** At most this many lines are skipped above the header of a table. */
 const titleLinesMax = 100
 
 /** Chooses by the first line, which is not the header of a table. The reader still has to read this line. */
@@ -206,10 +206,10 @@ function belowTitle(refusal: unknown, notes: PinFileNotes): Reader {
   let table: Reader | undefined
   let skipped = 0
   return {
-    read(text, line, isPiece) {
+    async read(text, line, isPiece) {
       if (table !== undefined) return table.read(text, line, isPiece)
       if (isPiece || mayHaveCid(text) || skipped++ > titleLinesMax) throw refusal
-      table = tableReader(text, line, notes)
+      table = await tableReader(text, line, notes)
       notes.headerLine = line
       return table?.read(text, line, isPiece) ?? []
     },
@@ -250,7 +250,8 @@ async function jsonReader(notes: PinFileNotes): Promise<Reader> {
   }
 }
 
-function tableReader(head: string, line: number, notes: PinFileNotes): Reader | undefined {
+async function tableReader(head: string, line: number, notes: PinFileNotes): Promise<Reader | undefined> {
+  const { PinTable } = await import('./tables.ts')
   const table = at(line, () => PinTable.under(head, { needsOnlyCids: notes.needsOnlyCids ?? false }))
   if (table === undefined) return undefined
   notes.unusedColumns = table.unused
@@ -411,7 +412,7 @@ function statedPin(from: Json): Pin {
   return unstated.length === 0 ? pinFromJson(from) : { ...pinFromJson(from), unstated }
 }
 
-/** Of a pin in a filtered list, of a request, or of an entry in the trash. */
+/** Returns the requests that a document is about, if it is a pin in a filtered list, a request, or an entry in the trash. */
 function requestsNamedIn({ matched, id, owner, entry }: Json): Omit<Listed, 'cid'> {
   if (matched != null) return { matched: texts.read(matched, 'matched') }
   return { ...(typeof id === 'string' && owner !== undefined && { matched: [id] }), ...(typeof entry === 'string' && { entry }) }

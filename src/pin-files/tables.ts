@@ -1,23 +1,18 @@
 /** Reads CSV files with the columns cid, name and type, as spreadsheets export them: separated by commas, semicolons or tabs. */
+import { CsvError, parse } from 'csv-parse/sync'
 import { shorten, tryCid } from '../text/codec.ts'
+import { mayHaveCid } from '../text/typed-cid.ts'
 
 interface TableRow {
   readonly cid: string
   readonly name: string
-  /** As in a list of Kubo; empty if the table does not say it. */
+  /** The types are those of Kubo's lists. It is empty if the table does not say it. */
   readonly type: string
 }
 
 const columnNames = ['cid', 'name', 'type']
-/** Columns with pin options that a table cannot express. The type of a file is not an option. */
+/** Columns with these names have pin options that a table cannot express. The type of a file is not an option. */
 const optionNames = /expir|replic|cop(y|ies)|mode|(?<!(mime|content|media|file).?)type|origin|alloc|meta/
-
-/** Whether text has a CID, or what may be a mistyped or shortened one. */
-export function mayHaveCid(text: string): boolean {
-  const isLikeCid = (word: string): boolean =>
-    /^(Qm|ba[fg])\w*\d|^(Qm|ba[fg])\w{10}|^(?=.*\d)(?=.*[a-z])\w{32}/.test(word) || tryCid(word) !== undefined
-  return text.split(/[^A-Za-z0-9]+/).some(word => word.length >= 5 && isLikeCid(word))
-}
 
 interface TableOptions {
   /** The other columns cannot be lost, so they may have any names and values. */
@@ -25,23 +20,22 @@ interface TableOptions {
 }
 
 export class PinTable {
-  /** Columns that are not used. */
+  /** These columns are not read. */
   readonly unused: readonly string[]
   readonly #separator: string
-  readonly #cell: RegExp
   readonly #columns: readonly string[]
   readonly #needsOnlyCids: boolean
-  /** The first lines of a row whose name contains a line break. */
+  /** This keeps the first lines of a row that has a line break in a cell. */
   #open = ''
 
   /** @throws Error for a column with pin options, and for two columns of the same name */
   private constructor(head: string, separator: string, { needsOnlyCids }: TableOptions) {
     this.#needsOnlyCids = needsOnlyCids
     this.#separator = separator
-    // A quote opens a cell only at its beginning, so that 5" is a name.
-    this.#cell = new RegExp(`[^\\S\\t]*(?:"((?:[^"]|"")*)"[^\\S\\t]*|([^${separator}"\\s][^${separator}]*|))(${separator}|$)`, 'y')
+    const names = this.#cellsOf(head)
+    if (names === undefined) throw new Error('a quote in it has no end')
     // Spreadsheets write as many columns as the widest row has, so some may be empty.
-    this.#columns = this.#cellsOf(head).map(name => name.trim().toLowerCase())
+    this.#columns = names.map(name => name.trim().toLowerCase())
     this.unused = this.#columns.filter(name => name !== '' && !columnNames.includes(name))
     const twice = (needsOnlyCids ? ['cid'] : columnNames).find(name => this.#columns.indexOf(name) !== this.#columns.lastIndexOf(name))
     if (twice !== undefined) throw new Error(`two columns have the name "${twice}": leave one, or name the other one differently`)
@@ -68,12 +62,13 @@ export class PinTable {
     const isInRow = this.isInRow
     const text = isInRow ? `${this.#open}\n${line}` : line
     this.#open = ''
-    if (text.includes('"') && ((isInRow && !line.includes('"')) || this.#hasOpenCell(text))) {
+    // Only a quote can end an open cell, so a long cell is not parsed again for each of its lines.
+    const cells = isInRow && !line.includes('"') ? undefined : this.#cellsOf(text)
+    if (cells === undefined) {
       this.#open = text
       if (text.length > rowLengthMax) throw new Error('a quote in it has no end')
       return undefined
     }
-    const cells = this.#cellsOf(text)
     if (cells.every(cell => cell.trim() === '')) return undefined
     const isLost = (cell: string): boolean => (this.#needsOnlyCids ? mayHaveCid(cell) : cell.trim() !== '')
     const extra = cells.find((cell, index) => (this.#columns[index] ?? '') === '' && isLost(cell))
@@ -90,20 +85,9 @@ export class PinTable {
     return this.#needsOnlyCids ? { cid: row.cid, name: '', type: row.type === 'indirect' ? row.type : '' } : row
   }
 
-  /** Must be called after the last line. @throws Error if a row is incomplete */
+  /** Call this after the last line. @throws Error if a row is incomplete */
   end(): void {
     if (this.#open !== '') throw new Error('a quote in it has no end')
-  }
-
-  /** Whether the last cell of a row begins with a quote and has no end. */
-  #hasOpenCell(text: string): boolean {
-    this.#cell.lastIndex = 0
-    let at = 0
-    for (let found = this.#cell.exec(text); found !== null; found = this.#cell.exec(text)) {
-      if (found[3] === '') return false
-      at = this.#cell.lastIndex
-    }
-    return /^[^\S\t]*"(?:[^"]|"")*$/.test(text.slice(at))
   }
 
   /** Whether a cell over several lines has swallowed other rows. */
@@ -114,19 +98,17 @@ export class PinTable {
       .some(line => line.split(this.#separator).some(part => tryCid(part.trim()) !== undefined))
   }
 
-  /** Splits a row. A quoted cell may contain separators and line breaks; `""` stands for a quote. Spaces around a cell are removed. */
-  #cellsOf(row: string): readonly string[] {
-    const cells: string[] = []
-    const text = row.replace(/[\r\n]+$/, '')
-    this.#cell.lastIndex = 0
-    for (;;) {
-      const found = this.#cell.exec(text)
-      if (found === null) throw new Error('behind a name in quotes stands more than a separator: write a quote in it as ""')
-      cells.push(found[1]?.replaceAll('""', '"') ?? (found[2] ?? '').trim())
-      if (found[3] === '') return cells
+  /** Splits a row, and removes the spaces around its cells. @returns `undefined` if the last cell has a quote that is still open */
+  #cellsOf(row: string): readonly string[] | undefined {
+    try {
+      // With `relax_quotes`, a quote opens a cell only at its beginning, so that 5" is a name.
+      return parse(row, { delimiter: this.#separator, record_delimiter: '\n', trim: true, relax_quotes: true })[0] ?? []
+    } catch (error) {
+      if (error instanceof CsvError && error.code === 'CSV_QUOTE_NOT_CLOSED') return undefined
+      throw new Error('behind a name in quotes stands more than a separator: write a quote in it as ""', { cause: error })
     }
   }
 }
 
-/** Longest row. A longer one has a quote that is never closed. */
+/** A longer row than this has a quote that is never closed. */
 const rowLengthMax = 64 << 10

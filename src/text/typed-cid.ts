@@ -117,3 +117,10 @@ function decoded(part: string, text: string): string {
     throw invalid(`"${withoutLogin(text)}" has a % without two digits behind it: expected an address as a browser copies it`)
   }
 }
+
+/** Whether text has a CID, or what may be a mistyped or shortened one. */
+export function mayHaveCid(text: string): boolean {
+  const isLikeCid = (word: string): boolean =>
+    /^(Qm|ba[fg])\w*\d|^(Qm|ba[fg])\w{10}|^(?=.*\d)(?=.*[a-z])\w{32}/.test(word) || tryCid(word) !== undefined
+  return text.split(/[^A-Za-z0-9]+/).some(word => word.length >= 5 && isLikeCid(word))
+}

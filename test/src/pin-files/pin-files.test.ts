@@ -213,6 +213,8 @@ test('what is not certain is refused with its line and its cause', async () => {
     [`cid,name\n${a},"n\n${`${b},m\n`.repeat(3_000)}`, /^line 2: a quote in it has no end/],
     [`cid,name\n${a},"n\n${b},m\n${a},"o"\n`, /^line 2: behind a name in quotes stands more/],
     [`cid,name\n${a},"n\n${b},m"\n`, /^line 2: a quote in it has no end: there are other CIDs before/],
+    [`cid,name\n${a},"Best" of\n`, /^line 2: behind a name in quotes stands more/],
+    [`cid,"name\n${a},n\n`, /^line 1: a quote in it has no end/],
     [`cid,name,cid\n${a},n,${b}\n`, /^line 1: two columns have the name "cid"/],
     [`cid,type\n${a},rekursiv\n`, /^line 2: the type of pin .* is neither recursive nor direct/],
     [`${a}\n/ipfs/${b}/x\n`, /^line 2: .* is a path, and only a CID/],
