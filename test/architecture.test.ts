@@ -26,7 +26,7 @@ const owners: readonly (readonly [RegExp, RegExp])[] = [
   [/^(rocksdb|classic-level|abstract-level)$/, /^(cluster\/state\/|cli\/backup\/repository\/local-index\.ts$)/],
   [/^@bufbuild\/protobuf/, /^src\/runtime\/protobuf\.ts$/],
   [/^csv-parse/, /^src\/pin-files\/tables\.ts$/],
-  [/^aws4fetch$/, /^cli\/backup\/repository\/s3-target\.ts$/],
+  [/^(aws4fetch|@rgrove\/parse-xml)$/, /^cli\/backup\/repository\/s3-target\.ts$/],
   [/^ipfs-unixfs-exporter$/, /^cli\/backup\/files\/file-tree\.ts$/],
   [/^fastify$/, /^proxy\//],
   [/^(ipfs-unixfs-importer|@fastify\/busboy)$/, /^cli\/up\/built-in-node\//],

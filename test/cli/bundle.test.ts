@@ -60,8 +60,14 @@ test('packages that are loaded late have all their exports', async () => {
 })
 
 test('ordinary commands load none of the packages for Kubo, uploads and file formats', async () => {
-  // A text from each of kubo-rpc-client, ipfs-unixfs-importer, @fastify/busboy and jsonc-parser.
-  const texts = ['js-kubo-rpc-client', 'unixfs:importer:progress', 'Unexpected end of multipart data', 'allowTrailingComma']
+  const texts = Object.values({
+    'kubo-rpc-client': 'js-kubo-rpc-client',
+    'ipfs-unixfs-importer': 'unixfs:importer:progress',
+    '@fastify/busboy': 'Unexpected end of multipart data',
+    'jsonc-parser': 'allowTrailingComma',
+    'csv-parse': 'CSV_INVALID_CLOSING_QUOTE',
+    '@rgrove/parse-xml': 'Unclosed CDATA section'
+  })
   const foundIn = async (files: readonly string[]) => {
     const code = (await Promise.all(files.map(file => readFile(file, 'utf8')))).join('').replaceAll('\\\n', '')
     return texts.filter(text => code.includes(text))

@@ -2,6 +2,7 @@
 
 import { hash } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
+import type { XmlElement } from '@rgrove/parse-xml'
 import { AwsV4Signer } from 'aws4fetch'
 import { isFault, messageOf, tryParse } from '../../../src/errors.ts'
 import { backoffAfter } from '../../../src/runtime/backoff.ts'
@@ -13,17 +14,15 @@ import { type ByteRange, type ListedFile, type Target, TargetError } from './tar
 
 export interface S3Settings {
   readonly bucket: string
-  /** Without a slash at the end. */
+  /** The URL has no slash at its end. */
   readonly bucketUrl: string
-  /** Ends with `/`, or is empty. */
+  /** The prefix ends with `/`, or is empty. */
   readonly prefix: string
   readonly region: string
   readonly accessKeyId: string
   readonly secretAccessKey: string
   readonly sessionToken: string | undefined
 }
-
-const endOfListing = /<\/ListBucketResult>\s*$/
 
 interface Call extends Abortable {
   readonly method: 'GET' | 'PUT' | 'DELETE'
@@ -38,16 +37,18 @@ interface Answer {
   readonly status: number
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
   readonly body: Buffer
-  /** The `Code` of an error, such as `NoSuchKey`. */
+  /** Errors and listings have this root element, if their body is a whole XML document. */
+  readonly xml: XmlElement | undefined
+  /** An error has a `Code`, such as `NoSuchKey`. */
   readonly code: string
 }
 
-/** The waits between these add up to three minutes, which outlasts a restart of the server. */
+/** The waits between these attempts add up to three minutes, which outlasts a restart of the server. */
 const attemptsMax = 12
 /** A server that has never answered is more likely mistyped than down. */
 const firstAttemptsMax = 3
 const waitMsMax = 30_000
-/** Far above our largest file. */
+/** This is far above the size of our largest file. */
 const answerBytesMax = 256 << 20
 
 export class S3Target implements Target {
@@ -113,11 +114,11 @@ export class S3Target implements Target {
       const call = { method: 'GET', query: { 'list-type': '2', prefix, ...(token && { 'continuation-token': token }) }, signal } as const
       const answer = await this.#send(call)
       if (answer.status !== 200) throw this.#error(call, answer)
-      const xml = answer.body.toString()
+      const { xml } = answer
       const notS3 = () => new TargetError('failed', `${this.#server} does not list ${this.location} as S3 does: check AWS_ENDPOINT_URL`)
       // A listing that is taken for whole although it is not would make prune delete the blocks of the snapshots that it omits.
-      if (!endOfListing.test(xml)) throw notS3()
-      for (const [, entry = ''] of xml.matchAll(/<Contents>(.*?)<\/Contents>/gs)) {
+      if (xml?.name !== 'ListBucketResult') throw notS3()
+      for (const entry of childrenOf(xml, 'Contents')) {
         const [key, bytes, modifiedMs] = [
           textOf(entry, 'Key'),
           Number(textOf(entry, 'Size')),
@@ -203,12 +204,14 @@ export class S3Target implements Target {
       method,
       signal: signal ?? null,
       headers: { ...Object.fromEntries(signed), ...(body && { 'content-length': String(body.length) }) },
-      // In pieces, so that the timeout sees the progress of a slow upload. The types of undici lack iterables.
+      // The body goes in pieces, so that the timeout sees the progress of a slow upload. The types of undici lack iterables.
       body: (body?.length ? piecesOf(body) : null) as never
     })
     const bytes = Buffer.from(await reply.body.arrayBuffer())
-    const code = reply.statusCode < 300 ? '' : (textOf(bytes.toString('utf8', 0, 4_096), 'Code') ?? '')
-    return { status: reply.statusCode, headers: reply.headers, body: bytes, code: /^[\w.]{1,64}$/.test(code) ? code : '' }
+    const isError = reply.statusCode >= 300
+    const xml = isError || 'list-type' in query ? await xmlOf(bytes) : undefined
+    const code = isError ? (textOf(xml, 'Code') ?? '') : ''
+    return { status: reply.statusCode, headers: reply.headers, body: bytes, xml, code: /^[\w.]{1,64}$/.test(code) ? code : '' }
   }
 
   #untrusted(): TargetError {
@@ -217,7 +220,7 @@ export class S3Target implements Target {
   }
 
   /** Never repeats the server's message, which may quote the signed request with its session token. */
-  #error({ method, name }: Call, { status, code, headers, body }: Answer): TargetError {
+  #error({ method, name }: Call, { status, code, headers, xml }: Answer): TargetError {
     const { bucket, region } = this.#settings
     const failed = (message: string) => new TargetError('failed', message)
     const skewMs = Math.abs(Date.parse(String(headers.date)) - Date.now())
@@ -229,11 +232,11 @@ export class S3Target implements Target {
     if (code === 'SignatureDoesNotMatch') return failed(`${this.#server} refuses the signature: check AWS_SECRET_ACCESS_KEY`)
     if (/^(ExpiredToken|InvalidToken|TokenRefreshRequired)$/.test(code))
       return failed('AWS_SESSION_TOKEN is invalid or has expired: get a new one')
-    const home = String(headers['x-amz-bucket-region'] ?? textOf(body.toString(), 'Region') ?? region)
+    const home = String(headers['x-amz-bucket-region'] ?? textOf(xml, 'Region') ?? region)
     if (home !== region && /^[\w-]{1,32}$/.test(home)) return failed(`the bucket "${bucket}" is not in ${region}: set AWS_REGION=${home}`)
     const verb = name === undefined ? 'list' : { GET: 'read', PUT: 'write', DELETE: 'delete' }[method]
     const what = `cannot ${verb} ${this.location}${name === undefined ? '' : `/${name}`}: ${this.#server} answers ${`${status} ${code}`.trim()}`
-    if (isFull({ status, code, body }))
+    if (isFull({ status, code, xml }))
       return new TargetError('full', `${what}. It is full: raise its quota, or free some space with flotilla backup prune`)
     if (code === 'InvalidObjectState') return failed(`${what}. The file is in an archive class: restore it in the bucket first`)
     if (status === 403 || status === 405 || /Lock|WORM/.test(code)) return new TargetError('denied', `${what}. Check the rights of the key`)
@@ -243,9 +246,9 @@ export class S3Target implements Target {
   }
 }
 
-function isFull({ status, code, body }: Pick<Answer, 'status' | 'code' | 'body'>): boolean {
+function isFull({ status, code, xml }: Pick<Answer, 'status' | 'code' | 'xml'>): boolean {
   // Garage and Backblaze B2 tell a full bucket from missing rights only by their messages.
-  if (code === 'AccessDenied') return /quota is reached|storage cap exceeded/.test(textOf(body.toString(), 'Message') ?? '')
+  if (code === 'AccessDenied') return /quota is reached|storage cap exceeded/.test(textOf(xml, 'Message') ?? '')
   return status === 507 || /Quota|StorageFull|InsufficientCapacity/i.test(code)
 }
 
@@ -256,29 +259,32 @@ function isTransient(answer: Answer): boolean {
 }
 
 /** AWS may break off a listing after it has sent status 200. An answer that never began as one is not worth repeating. */
-function isBrokenListing({ query }: Call, { status, body }: Answer): boolean {
+function isBrokenListing({ query }: Call, { status, body, xml }: Answer): boolean {
   if (status !== 200 || query?.['list-type'] === undefined) return false
-  const xml = body.toString()
-  return /<ListBucketResult|<Error>/.test(xml) && !endOfListing.test(xml)
+  return xml?.name !== 'ListBucketResult' && /<ListBucketResult|<Error>/.test(body.toString())
 }
 
 function* piecesOf(bytes: Uint8Array): Iterable<Uint8Array> {
   for (let at = 0; at < bytes.length; at += 256 << 10) yield bytes.subarray(at, at + (256 << 10))
 }
 
-/** As the signature encodes it. */
+/** Encodes a part of a URL exactly as the signature does. */
 function encoded(text: string): string {
   return encodeURIComponent(text).replace(/[!'()*]/g, sign => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`)
 }
 
-const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
+/** @returns the root element, or `undefined` if the body is not a whole XML document */
+async function xmlOf(body: Buffer): Promise<XmlElement | undefined> {
+  // The parser is loaded here, because most commands never talk to S3.
+  const { parseXml } = await import('@rgrove/parse-xml')
+  return tryParse(() => parseXml(body.toString().trimStart()).root ?? undefined)
+}
 
-/** The text of the first such element. */
-function textOf(xml: string, element: string): string | undefined {
-  return new RegExp(`<${element}>([^<]*)</${element}>`)
-    .exec(xml)?.[1]
-    ?.replace(
-      /&(#?)(\w+);/g,
-      (all, number, name) => (number ? tryParse(() => String.fromCodePoint(Number(`0${name}`))) : entities[name]) ?? all
-    )
+function childrenOf(parent: XmlElement | undefined, name: string): readonly XmlElement[] {
+  return parent?.children.filter((child): child is XmlElement => 'children' in child && child.name === name) ?? []
+}
+
+/** Returns the text of the first child with this name. */
+function textOf(parent: XmlElement | undefined, name: string): string | undefined {
+  return childrenOf(parent, name)[0]?.text
 }

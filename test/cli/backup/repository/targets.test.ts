@@ -190,12 +190,19 @@ test('each failure is one sentence without a secret, and none is taken for a mis
   for (const page of [
     '<html>console</html>',
     '<ListBucketResult><IsTruncated>false</IsTruncated>',
+    '<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Key>path/a</Key></ListBucketResult>',
     '<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>'
   ]) {
     await using server = await scripted(text(page))
     await using target = server.open()
     await assert.rejects(namesIn(target, ''), /does not list s3:\/\/bucket\/path as S3 does/)
   }
+})
+
+test('names in a listing stay text, and their entities are decoded', async () => {
+  await using server = await scripted(listing(['path/007', 'path/a&amp;b&#x20;&#39;c', 'path/<![CDATA[d<e]]>']))
+  await using target = server.open()
+  assert.deepEqual(await namesIn(target, ''), ['007 1', "a&b 'c 1", 'd<e 1'])
 })
 
 test('a listing that breaks off after status 200 is asked for again', async () => {
