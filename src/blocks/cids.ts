@@ -1,7 +1,7 @@
 /** The CIDs of blocks. They are always in version 1, whose text is several times faster to read and write than that of version 0. */
 import { CID } from 'multiformats/cid'
-import { textOfCid } from '../text/base32.ts'
-import { cidBytes, multihashOf } from '../text/codec.ts'
+import { isCidV0 } from '../text/base58.ts'
+import { cidBytes, cidFromBytes, multihashOf } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
 
 export const rawCodec = 0x55
@@ -17,10 +17,9 @@ export function blockCid(cid: Cid): Cid {
 
 /** @param bytes a CID of either version @throws Error if they are none */
 export function blockCidOf(bytes: Uint8Array): Cid {
-  const isV0 = bytes.length === 34 && bytes[0] === 0x12 && bytes[1] === 0x20
-  const text = textOfCid(isV0 ? withCodec(0x70, bytes) : bytes)
-  if (text === undefined) throw new Error('a CID is malformed')
-  return text as Cid
+  const v1 = isCidV0(bytes, 0, bytes.length) ? withCodec(0x70, bytes) : bytes
+  if (v1[0] !== 1) throw new Error('a CID is malformed')
+  return cidFromBytes(v1)
 }
 
 /** A raw block has no links. */

@@ -1,13 +1,16 @@
-/** The text of CIDs of version 0, which is base58. It computes five digits at a time, which is faster than one by one. */
-import { asciiBuffer, asciiText, latin1Bytes } from './bytes.ts'
+/**
+ * Writes the text of CIDs of version 0, which is base58, straight into a buffer. It computes five digits at a time. With the encoder of
+ * multiformats, which computes them one by one, `pin/ls` takes three times the CPU time.
+ */
+import { latin1Bytes } from './bytes.ts'
 
 const alphabet = latin1Bytes('123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz')
-/** Five digits of base58. With 16 more bits, a remainder is still an exact number. */
+/** A limb holds five digits of base58. With 16 more bits, a remainder is still an exact number. */
 const limb = 58 ** 5
-/** Groups of five digits in 34 bytes. */
+/** The digits of 34 bytes fill this many limbs. */
 const limbsMax = 10
 const limbs = new Float64Array(limbsMax)
-/** Length of a CID of version 0: two bytes of prefix and a SHA-256 hash. */
+/** A CID of version 0 has two bytes of prefix and a SHA-256 hash. */
 const cidV0Bytes = 34
 const cidV0Length = 46
 
@@ -42,11 +45,4 @@ export function writeCidV0(
     }
   }
   return from + cidV0Length
-}
-
-/** @returns `undefined` if `bytes` are not a CID of version 0 */
-export function textOfCidV0(bytes: Uint8Array): string | undefined {
-  if (!isCidV0(bytes, 0, bytes.length)) return undefined
-  const text = asciiBuffer(cidV0Length)
-  return asciiText(text, writeCidV0(text, 0, { bytes, start: 0 }))
 }

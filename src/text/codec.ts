@@ -26,14 +26,15 @@ import { identity } from 'multiformats/bases/identity'
 import type { MultibaseDecoder } from 'multiformats/bases/interface'
 import { CID } from 'multiformats/cid'
 import { decode as decodeMultihash } from 'multiformats/hashes/digest'
-import { invalid } from '../errors.ts'
+import { invalid, tryParse } from '../errors.ts'
 import { Recent } from '../runtime/recent.ts'
 import { withoutLogin } from '../secret.ts'
 import type { Cid, IpfsPath, Multiaddr, PeerId } from '../types.ts'
-import { bytesOfCid, textOfCid } from './base32.ts'
-import { textOfCidV0 } from './base58.ts'
+import { textLength, writeText } from './base32.ts'
+import { isCidV0, writeCidV0 } from './base58.ts'
+import { utf8Text } from './bytes.ts'
 
-// Not from `multiformats/basics`, which would add its hash functions to browser bundles.
+// They are not imported from `multiformats/basics`, which would add its hash functions to browser bundles.
 const bases = [
   base2,
   base8,
@@ -64,13 +65,13 @@ const bases = [
 const decoders = new Map<string, MultibaseDecoder<string>>(bases.map(base => [base.prefix, base.decoder]))
 
 /**
- * Longest text in a base that is not a power of two, because decoding takes quadratic time. Kubo refuses hashes of more than 128 bytes,
+ * Text in a base that is not a power of two may be only this long, because decoding takes quadratic time. Kubo refuses hashes of more than 128 bytes,
  * whose CIDs are shorter than this.
  */
 const slowDigitsMax = 1_024
-/** Prefixes of base 10, 36 and 58, and the first letter of version 0, which has no prefix. */
+/** These are the prefixes of base 10, 36 and 58, and the first letter of version 0, which has no prefix. */
 const slowPrefixes = '9kKzZQ'
-/** A prefix and four bytes. The library refuses a shorter text by an exception, which takes longer than to parse a CID. */
+/** The shortest CID has a prefix and four bytes. The library refuses a shorter text by an exception, which takes longer than to parse a CID. */
 const cidLengthMin = 5
 
 function isOutOfRange(text: string): boolean {
@@ -95,24 +96,27 @@ export function parseCid(text: string): Cid {
 }
 
 export function tryCid(text: string): Cid | undefined {
-  const bytes = bytesOfCid(text)
-  if (bytes !== undefined) {
-    remember(text as Cid, bytes)
-    return text as Cid // a canonical text always has bytes
-  }
-  // Version 0 has only one text, which is slow to decode, and a call names it at several steps.
-  const isVersion0 = text.startsWith('Qm')
-  if (isVersion0 && recentBytes.get(text as Cid) !== undefined) return text as Cid
+  if (canonicalBytes(text) !== undefined) return text as Cid
   const cid = decodeCid(text)
-  if (cid === undefined) return undefined
-  try {
-    // `cid.toString()` would return the text as it came if the base is the same.
-    const canonical = cidFromBytes(cid.bytes)
-    if (isVersion0) remember(canonical, cid.bytes)
-    return canonical
-  } catch {
-    return undefined
-  }
+  // `cid.toString()` would return the text as it came if the base is the same.
+  return cid && tryParse(() => cidFromBytes(cid.bytes))
+}
+
+/** A canonical text is version 1 in lower-case base32, or version 0. */
+const canonicalForm = /^(?:ba[e-h][a-z2-7]+|Qm\w{44})$/
+/** The same CID is decoded several times within milliseconds, for rows and for messages. */
+const recentBytes = new Recent<string, Uint8Array>(512)
+
+/** Decodes a CID whose text needs no conversion, as nearly all do. @returns `undefined` for any other text */
+function canonicalBytes(text: string): Uint8Array | undefined {
+  const recent = recentBytes.get(text)
+  if (recent !== undefined || !canonicalForm.test(text)) return recent
+  return tryParse(() => {
+    const bytes = text.startsWith('Q') ? base58btc.baseDecode(text) : base32.decode(text)
+    if (CID.inspectBytes(bytes).size !== bytes.length) return undefined
+    recentBytes.set(text, bytes)
+    return bytes
+  })
 }
 
 /** As {@link tryCid}, and also the irregular texts that Kubo takes for a CID (go-cid, `Decode`), such as version 0 with the prefix of a base. */
@@ -155,19 +159,21 @@ export function cidOf(cid: CID): Cid {
 
 /** @returns shared bytes, which must not be changed */
 export function cidBytes(cid: Cid): Uint8Array {
-  return recentBytes.get(cid) ?? remember(cid, bytesOfCid(cid) ?? CID.parse(cid).bytes)
+  return canonicalBytes(cid) ?? CID.parse(cid).bytes
 }
+
+/** The text of a CID is written here first, unless the CID contains a large block. */
+const textBuffer = new Uint8Array(256)
 
 /** @throws Error for bytes that are not a CID, or that cannot be written as text */
 export function cidFromBytes(bytes: Uint8Array): Cid {
-  return ((textOfCid(bytes) ?? textOfCidV0(bytes)) as Cid | undefined) ?? unusualCid(bytes)
-}
-
-function unusualCid(bytes: Uint8Array): Cid {
-  const cid = cidOf(CID.decode(bytes))
-  // The library decodes some CIDs that it cannot parse, such as version 0 with another hash than SHA-256.
-  if (bytesOfCid(cid) === undefined) CID.parse(cid)
-  return cid
+  const whole = { bytes, start: 0, end: bytes.length }
+  if (isCidV0(bytes, 0, bytes.length)) return utf8Text(textBuffer.subarray(0, writeCidV0(textBuffer, 0, whole))) as Cid
+  const { version, size } = CID.inspectBytes(bytes)
+  // The library decodes some CIDs that it cannot parse, such as version 0 with a digest of another length. It throws for those here.
+  if (version === 0 || size !== bytes.length) return cidOf(CID.parse(CID.decode(bytes).toString()))
+  const buffer = textLength(size) > textBuffer.length ? new Uint8Array(textLength(size)) : textBuffer
+  return utf8Text(buffer.subarray(0, writeText(buffer, 0, whole))) as Cid
 }
 
 /** The CID in version 1 for one in version 0, and the other way round. Only dag-pb with SHA-256 has both; they name the same content. */
@@ -197,14 +203,6 @@ export function asDagPb(cid: Cid): Cid {
 export function multihashOf(cid: Cid): Uint8Array {
   const bytes = cidBytes(cid)
   return bytes.subarray(-CID.inspectBytes(bytes).multihashSize)
-}
-
-/** The same CID is decoded several times within milliseconds, for rows and for messages. */
-const recentBytes = new Recent<Cid, Uint8Array>(512)
-
-function remember(cid: Cid, bytes: Uint8Array): Uint8Array {
-  recentBytes.set(cid, bytes)
-  return bytes
 }
 
 /** @throws ClusterError `invalid` */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CID } from 'multiformats/cid'
-import { textOfCidV0 } from '../../../src/text/base58.ts'
+import { cidBytes, cidFromBytes, parseCid, tryCid } from '../../../src/text/codec.ts'
 import fc from '../../support/fast-check.ts'
 
 test('the text of a CID of version 0 is that of the library', async () => {
@@ -12,14 +12,17 @@ test('the text of a CID of version 0 is that of the library', async () => {
   await fc.assert(
     fc.property(digests, digest => {
       const bytes = new Uint8Array([0x12, 0x20, ...digest])
-      assert.equal(textOfCidV0(bytes), CID.decode(bytes).toString())
+      const text = CID.decode(bytes).toString()
+      assert.equal(cidFromBytes(bytes), text)
+      assert.deepEqual(cidBytes(parseCid(text)), bytes)
     })
   )
 })
 
-test('bytes that are not a CID of version 0 are left to the library', () => {
+test('bytes and text that only begin like a CID of version 0 are refused', () => {
   const digest = new Array<number>(32).fill(7)
-  for (const bytes of [[], [0x12, 0x20], [0x12, 0x20, ...digest, 1], [0x12, 0x1f, ...digest.slice(1)], [1, 0x55, 0x12, 0x20, ...digest]]) {
-    assert.equal(textOfCidV0(new Uint8Array(bytes)), undefined)
+  for (const bytes of [[], [0x12, 0x20], [0x12, 0x20, ...digest, 1], [0x12, 0x1f, ...digest.slice(1)]]) {
+    assert.throws(() => cidFromBytes(new Uint8Array(bytes)))
   }
+  for (const digit of ['1', 'z', '0', '_']) assert.equal(tryCid(`Qm${digit.repeat(44)}`), undefined, digit)
 })
