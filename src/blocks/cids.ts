@@ -1,7 +1,6 @@
 /** The CIDs of blocks. They are always in version 1, whose text is several times faster to read and write than that of version 0. */
-import { CID } from 'multiformats/cid'
 import { isCidV0 } from '../text/base58.ts'
-import { cidBytes, cidFromBytes, multihashOf } from '../text/codec.ts'
+import { cidBytes, cidFromBytes, layoutOf, multihashOf } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
 
 export const rawCodec = 0x55
@@ -45,8 +44,8 @@ export function withCodec(codec: number, multihash: Uint8Array): Uint8Array {
 /** Returns the codes of the codec and the hash function, and the digest, which must not be changed. */
 export function partsOf(cid: Cid): { readonly codec: number; readonly hash: number; readonly digest: Uint8Array } {
   const bytes = cidBytes(cid)
-  const { codec, multihashCode, digestSize, size } = CID.inspectBytes(bytes)
-  return { codec, hash: multihashCode, digest: bytes.subarray(size - digestSize) }
+  const { codec, hash, digestStart } = layoutOf(bytes)
+  return { codec, hash, digest: bytes.subarray(digestStart) }
 }
 
 /** The bytes of a block that its CID contains, by the identity hash. No Kubo stores such a block, and no source is asked for it. */
@@ -57,7 +56,7 @@ export function inlineBytes(cid: Cid): Uint8Array | undefined {
   return hash === 0 ? digest : undefined
 }
 
-/** Returns the length of the CID with which `bytes` begin. @throws RangeError if they do not begin as a CID does */
+/** Returns the length of the CID with which `bytes` begin. @throws RangeError if one of its varints is malformed */
 export function cidLength(bytes: Uint8Array): number {
-  return CID.inspectBytes(bytes).size
+  return layoutOf(bytes).end
 }

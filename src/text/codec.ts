@@ -3,6 +3,7 @@
  * input is one sentence that says what was expected.
  */
 
+import { varint } from 'multiformats'
 import { base2 } from 'multiformats/bases/base2'
 import { base8 } from 'multiformats/bases/base8'
 import { base10 } from 'multiformats/bases/base10'
@@ -113,7 +114,7 @@ function canonicalBytes(text: string): Uint8Array | undefined {
   if (recent !== undefined || !canonicalForm.test(text)) return recent
   return tryParse(() => {
     const bytes = text.startsWith('Q') ? base58btc.baseDecode(text) : base32.decode(text)
-    if (CID.inspectBytes(bytes).size !== bytes.length) return undefined
+    if (layoutOf(bytes).end !== bytes.length) return undefined
     recentBytes.set(text, bytes)
     return bytes
   })
@@ -169,11 +170,30 @@ const textBuffer = new Uint8Array(256)
 export function cidFromBytes(bytes: Uint8Array): Cid {
   const whole = { bytes, start: 0, end: bytes.length }
   if (isCidV0(bytes, 0, bytes.length)) return utf8Text(textBuffer.subarray(0, writeCidV0(textBuffer, 0, whole))) as Cid
-  const { version, size } = CID.inspectBytes(bytes)
   // The library decodes some CIDs that it cannot parse, such as version 0 with a digest of another length. It throws for those here.
-  if (version === 0 || size !== bytes.length) return cidOf(CID.parse(CID.decode(bytes).toString()))
-  const buffer = textLength(size) > textBuffer.length ? new Uint8Array(textLength(size)) : textBuffer
+  if (bytes[0] !== 1 || layoutOf(bytes).end !== bytes.length) return cidOf(CID.parse(CID.decode(bytes).toString()))
+  const length = textLength(bytes.length)
+  const buffer = length > textBuffer.length ? new Uint8Array(length) : textBuffer
   return utf8Text(buffer.subarray(0, writeText(buffer, 0, whole))) as Cid
+}
+
+type CidLayout = Readonly<Record<'codec' | 'hash' | 'multihashStart' | 'digestStart' | 'end', number>>
+
+/**
+ * Reads the codes and the offsets of the CID with which `bytes` begin, without checking its version. `CID.inspectBytes` does the same, but
+ * makes a view of the bytes for each number, which takes longer than decoding the text.
+ *
+ * @throws RangeError if a varint is cut off or malformed
+ */
+export function layoutOf(bytes: Uint8Array): CidLayout {
+  // Version 0 is a bare multihash of a dag-pb block.
+  const isV0 = bytes[0] === 0x12
+  const [codec, codecBytes] = isV0 ? [0x70, 0] : varint.decode(bytes, 1)
+  const multihashStart = isV0 ? 0 : 1 + codecBytes
+  const [hash, hashBytes] = varint.decode(bytes, multihashStart)
+  const [digestBytes, lengthBytes] = varint.decode(bytes, multihashStart + hashBytes)
+  const digestStart = multihashStart + hashBytes + lengthBytes
+  return { codec, hash, multihashStart, digestStart, end: digestStart + digestBytes }
 }
 
 /** The CID in version 1 for one in version 0, and the other way round. Only dag-pb with SHA-256 has both; they name the same content. */
@@ -202,7 +222,7 @@ export function asDagPb(cid: Cid): Cid {
 /** The multihash, by which Kubo stores a block whatever the version and the codec of its CID. @returns shared bytes, which must not be changed */
 export function multihashOf(cid: Cid): Uint8Array {
   const bytes = cidBytes(cid)
-  return bytes.subarray(-CID.inspectBytes(bytes).multihashSize)
+  return bytes.subarray(layoutOf(bytes).multihashStart)
 }
 
 /** @throws ClusterError `invalid` */
