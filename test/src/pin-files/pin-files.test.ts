@@ -1,7 +1,7 @@
 /** Files as people have them: read where their meaning is certain, else refused in one sentence with the line. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gzipSync } from 'node:zlib'
+import { gzipSync, zstdCompressSync } from 'node:zlib'
 import { pinFromJson } from '../../../src/api/json/pins.ts'
 import { isFault } from '../../../src/errors.ts'
 import { exportLine, lineBytesMax } from '../../../src/pin-files/lines.ts'
@@ -50,6 +50,7 @@ test('JSON is read however it is laid out and encoded', async () => {
       `\ufeff${layout}`,
       utf16,
       utf16.subarray(2),
+      Buffer.from(utf16).swap16().subarray(2),
       Buffer.from(utf16).swap16(),
       gzipSync(layout),
       packed,
@@ -199,6 +200,9 @@ test('what is not certain is refused with its line and its cause', async () => {
     ['\n \n', /there are no pins in it/],
     [latin1, /^line 2 is not UTF-8: .* such as ANSI/],
     [gzipSync(good).subarray(0, -12), /compressed by gzip, and cut off or damaged/],
+    [zstdCompressSync(good), /^line 1 is not UTF-8: .* unpack it if it is an archive$/],
+    [Buffer.from(`\ufeff${good}`, 'utf16le').subarray(0, -1), /begins as UTF-16, but goes on as something else/],
+    [gzipSync(Buffer.from(`\ufeff${good}`, 'utf16le')).subarray(0, -12), /compressed by gzip, and cut off or damaged/],
     [Buffer.from('PK\u0003\u0004 and more'), /a zip archive or a workbook: .* as CSV/],
     [`["${a}" "${b}"]`, /^line 1: it is not a JSON document/],
     [`["${a}`, /^line 1: it is not a JSON document/],
@@ -209,6 +213,8 @@ test('what is not certain is refused with its line and its cause', async () => {
     [`cid,name\n${a},"n\n${`${b},m\n`.repeat(3_000)}`, /^line 2: a quote in it has no end/],
     [`cid,name\n${a},"n\n${b},m\n${a},"o"\n`, /^line 2: behind a name in quotes stands more/],
     [`cid,name\n${a},"n\n${b},m"\n`, /^line 2: a quote in it has no end: there are other CIDs before/],
+    [`cid,name\n${a},"Best" of\n`, /^line 2: behind a name in quotes stands more/],
+    [`cid,"name\n${a},n\n`, /^line 1: a quote in it has no end/],
     [`cid,name,cid\n${a},n,${b}\n`, /^line 1: two columns have the name "cid"/],
     [`cid,type\n${a},rekursiv\n`, /^line 2: the type of pin .* is neither recursive nor direct/],
     [`${a}\n/ipfs/${b}/x\n`, /^line 2: .* is a path, and only a CID/],
@@ -224,6 +230,8 @@ test('what is not certain is refused with its line and its cause', async () => {
     [`${good}${good.slice(0, 90)}`, /^line 2: what begins there has no end: the file is cut off/],
     [`[${good.trim()},\n`, /^line 1: what begins there has no end/],
     [`${good}{"cid":"${a}"\n${good}`, /^line 2: it is not a JSON document/],
+    [`${good}{\r\n  "cid": "${a}"\r\n  "name": "n"\r\n}`, /^line 4: it is not a JSON document/],
+    [`${good}{"cid":${'['.repeat(100_000)},${']'.repeat(100_000)}}`, /^line 2: it is not a JSON document/],
     [`${good}{"cid":"${a}",}\n${good}`, /^line 2: it is not a JSON document/],
     [`${good}\n{"cid":"${a}","naem":"x"}`, /^line 3: the field "naem" is not known: did you mean "name"/],
     [`{"cid":"${a}","title":"x"}`, /^line 1: the field "title" is not known: a pin has .*name/],
