@@ -56,7 +56,7 @@ function collector(nodes: readonly Node[], calls: string[] = []): (look: Look) =
     return { Size: 1, Links: node.links.map(entryOf) }
   }
   /** As `refs`, which gives up at the first block that Kubo lacks. */
-  async function* stream(path: string) {
+  async function* stream(path: string): AsyncGenerator<object, void, undefined> {
     calls.push(path)
     const reached = new Set(new URLSearchParams(path.slice('refs?'.length)).getAll('arg'))
     for (const cid of reached) {

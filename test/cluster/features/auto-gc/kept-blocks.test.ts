@@ -8,7 +8,7 @@ test('blocks whose list Kubo has not pinned are in the next list, and a denied b
   const [first, second, denied] = ['first', 'second', 'denied'].map(text => blockOf(Buffer.from(text)).cid) as [Cid, Cid, Cid]
   const lists: (readonly Cid[])[] = []
   const kept = new KeptBlocks({
-    blocks: { node: () => assert.fail(), walk: () => assert.fail(), stat: () => assert.fail() },
+    blocks: { node: () => assert.fail(), walk: () => assert.fail(), walkTogether: () => assert.fail(), stat: () => assert.fail() },
     lists: {
       async pin(list, { signal }) {
         signal?.throwIfAborted()
