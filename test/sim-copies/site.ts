@@ -94,7 +94,7 @@ export class Site {
         world.count('restores during a collection')
       // A restore would interrupt the collection.
       if (random.chance(0.5)) await world.until(() => !isCollected(), { limitMs: minuteMs, everyMs: 500 })
-      const robbed = holders.find(kubo => kubo.repoBytes < 0.85 * kubo.storageMaxBytes && blocksOf(old).some(block => !kubo.canRead(block)))
+      const robbed = holders.find(kubo => kubo.repoBytes < 0.82 * kubo.storageMaxBytes && blocksOf(old).some(block => !kubo.canRead(block)))
       if (robbed) world.fail('a removed pin can be restored for a day', `${robbed.id} has room, and has deleted blocks of ${old.cid}`)
       world.count(`restored as ${await owner.restore(old)}`)
     }

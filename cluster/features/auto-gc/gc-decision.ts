@@ -68,8 +68,11 @@ const backoffs = {
   keeping: { minMs: 5_000, maxMs: 600_000, nearlyFullMsMax: 60_000 },
   failure: { minMs: 2_000, maxMs: 600_000 }
 } as const
-/** Free shares of the total space. Removed content is given up just before `nearly full`, so that it raises no alarm. */
-const freeShares = { tight: 0.12, afterRelease: 0.2 } as const
+/**
+ * Free shares of the total space. Removed content is given up well before `nearly full`, so that it raises no alarm, even if uploads go on
+ * until the collection has begun.
+ */
+const freeShares = { tight: 0.15, afterRelease: 0.2 } as const
 /** Removed pins may share most of their blocks with others, so an attempt that has freed too little is followed by a larger one. */
 const releaseFactor = 4
 const releasesMax = 20

@@ -63,7 +63,7 @@ test('a member that fills up with pins tries a few more times before moves stop,
     attempts.push(percent)
     last = attempt(percent, percent, { last })
   }
-  assert.deepEqual(attempts, [83, 86.5, 88, 89, 90, 92.5, 93.5])
+  assert.deepEqual(attempts, [83, 85, 87.5, 89, 90, 92.5, 93.5])
 })
 
 test('removed pins make no collection due while the member has room, or does not fill up', () => {
@@ -77,7 +77,7 @@ test('removed pins make no collection due while the member has room, or does not
 
 test('a member that is about to refuse uploads gives up removed content, and more each time that this frees too little', () => {
   const releasedAt = (percent: number, last?: GcAttempt, hasRemovals = false) => bytesToRelease({ space: used(percent), last, hasRemovals })
-  assert.deepEqual([releasedAt(86, keeping(76, 76)), releasedAt(88, keeping(86, 86)), releasedAt(96)], [0, 8e6, 0])
+  assert.deepEqual([releasedAt(84, keeping(76, 76)), releasedAt(85, keeping(84, 84)), releasedAt(96)], [0, 5e6, 0])
   const inVain = keeping(96, 96, { hasReleased: true })
   assert.deepEqual([releasedAt(96, keeping(96, 96)), releasedAt(96, inVain), isDue(96, { last: inVain })], [16e6, 64e6, true])
   assert.equal(releasedAt(88, keeping(96, 80, { last: inVain, hasReleased: true })), 8e6)
@@ -116,7 +116,7 @@ test('a quarter of the members collect at a time, the earliest claims first, and
   )
   assert.deepEqual([turn(4, 80, claim('z', 4)), turn(4, 80, claim('a', 5))], [false, false])
   assert.deepEqual(
-    [turn(4, 88, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))],
+    [turn(4, 85, claim('a', 4)), turn(4, 92, claim('a', 4), claim('b', 4)), turn(2, 92, claim('a', 4))],
     [true, false, false]
   )
 })
