@@ -32,9 +32,9 @@ const censusMs = { load: 15_000, afterLoad: 1_000 } as const
 const failedShareMax = 0.1
 /**
  * For how long a running member may keep what has no reason, in hours of the product. Stored blocks have one hour, a pin that is agreed at its
- * end may need them for another, and the third is for the collection.
+ * end may need them for another, the pins that take its place for a third, and the fourth is for the collection.
  */
-const boundHours = 3
+const boundHours = 4
 /** A collection takes about a second here. One that takes this long has waited in vain. */
 const stalledMs = 55_000
 

@@ -31,6 +31,8 @@ interface AgreedPin {
   lastBlockMs: number
   /** The longest time without a new block that has ended. A new block cannot undo a collection. */
   stalledMs: number
+  /** The time without a new block of the earlier versions from which it has taken a block over. */
+  readonly inheritedIdleMs: number
 }
 
 interface Upload {
@@ -97,9 +99,12 @@ export class KeptBlocks {
     const { kubos } = this.#world
     const isComplete = kubos.some(({ pins }) => pins.has(root.cid))
     const countsOn = new Map<Cid, Basis>()
+    let inheritedIdleMs = 0
     for (const { cid } of blocksOf(root)) {
       const basis = isComplete ? 'it has had' : this.#basisOf(cid)
-      if (basis) countsOn.set(cid, basis)
+      const idleMs = basis === 'was kept for an earlier version' ? Math.min(...this.#pinsCountingOn(cid).map(pin => this.#idleMs(pin))) : 0
+      if (basis && idleMs < hourMs - slackMs) countsOn.set(cid, basis)
+      inheritedIdleMs = Math.max(inheritedIdleMs, idleMs)
       for (const { uploads } of this.#disks.values()) uploads.delete(cid)
     }
     const agreedMs = this.#nowMs
@@ -111,13 +116,23 @@ export class KeptBlocks {
       fetched: new Set(),
       isComplete,
       lastBlockMs: agreedMs,
-      stalledMs: 0
+      stalledMs: 0,
+      inheritedIdleMs
     })
+  }
+
+  #pinsCountingOn(cid: Cid): readonly AgreedPin[] {
+    const kubos = this.#world.kubos.filter(({ blocks }) => blocks.has(cid))
+    return [...this.#pins.values()].filter(pin => kubos.length > 0 && kubos.every(kubo => this.#isCountedOn(pin, kubo, cid)))
+  }
+
+  #idleMs({ inheritedIdleMs, lastBlockMs }: AgreedPin): number {
+    return inheritedIdleMs + this.#nowMs - lastBlockMs
   }
 
   #basisOf(cid: Cid): Basis | undefined {
     const kubos = this.#world.kubos.filter(({ blocks }) => blocks.has(cid))
-    const pins = [...this.#pins.values()].filter(pin => kubos.length > 0 && kubos.every(kubo => this.#isCountedOn(pin, kubo, cid)))
+    const pins = this.#pinsCountingOn(cid)
     if (pins.some(({ isComplete }) => isComplete)) return 'was pinned'
     if (kubos.some(kubo => this.#isInItsHour(kubo, cid))) return 'was in its hour'
     return pins.length > 0 ? 'was kept for an earlier version' : undefined

@@ -16,6 +16,8 @@ export interface ArrivingPinsParts {
 /** The lifetime of a pin that was removed before it had a complete copy. */
 interface Unfinished {
   readonly agreedAt: number
+  /** The pin may have got blocks until then. A time in which this peer has not looked at it counts as progress. */
+  readonly lastBlockAt: number
   readonly removedAt: number
   readonly owner: string | undefined
 }
@@ -73,7 +75,8 @@ export class ArrivingPins {
 
   /**
    * From when a claim has to count. A version may be replaced before it has arrived, and its successor then needs what it needed. So a pin
-   * inherits the claims of its owner's pins that were unfinished when it was agreed, and have been removed since.
+   * inherits the claims of its owner's pins that were unfinished when it was agreed, and have been removed since. That goes back through
+   * at most an hour in which none of them got a block, or dead pins that come and go would keep all garbage for ever.
    */
   inheritedSince({ since, owner }: Claim): number {
     const own = this.#unfinished.filter(one => one.owner === owner)
@@ -82,7 +85,7 @@ export class ArrivingPins {
       const overlapping = own.filter(({ removedAt }) => removedAt >= earliest)
       earliest = Math.min(earliest, ...overlapping.map(({ agreedAt }) => agreedAt))
     }
-    return earliest
+    return Math.max(earliest, beforeIdleHour(since, own))
   }
 
   /** Call it before {@link idleMs} is asked about the pins. */
@@ -123,8 +126,7 @@ export class ArrivingPins {
   }
 
   #progressOf(cid: Cid, { peers }: PinStatus): Progress {
-    const [searched, watched] = [this.#progress.get(cid), this.#watched.get(cid)]
-    const known = (watched?.checkedAt ?? 0) > (searched?.checkedAt ?? 0) ? watched : (searched ?? watched)
+    const known = this.#latestProgress(cid)
     // Every attempt first counts the blocks that its holder has already, so only a higher figure than before is progress.
     const nodes = Math.max(known?.nodes ?? 0, ...peers.values().map(({ progress }) => progress?.nodes ?? 0))
     const fetchedMs = Math.max(known?.fetchedMs ?? 0, this.#fetchedMs.get(cid) ?? 0)
@@ -133,12 +135,32 @@ export class ArrivingPins {
     return { nodes, fetchedMs, lastBlockAt, checkedAt }
   }
 
+  #latestProgress(cid: Cid): Progress | undefined {
+    const [searched, watched] = [this.#progress.get(cid), this.#watched.get(cid)]
+    return (watched?.checkedAt ?? 0) > (searched?.checkedAt ?? 0) ? watched : (searched ?? watched)
+  }
+
   /** Beyond the bound, the shortest lifetimes go, because they add least to a claim. */
   #addUnfinished(pin: Pin): void {
     const nowMs = this.#parts.nowMs()
-    if (this.#unfinished.push({ agreedAt: this.agreedAt(pin), removedAt: nowMs, owner: this.#parts.ownerOf(pin) }) <= unfinished.max) return
+    const [agreedAt, seen] = [this.agreedAt(pin), this.#latestProgress(pin.cid)]
+    const lastBlockAt = nowMs - (seen === undefined ? 0 : seen.checkedAt - seen.lastBlockAt)
+    if (this.#unfinished.push({ agreedAt, lastBlockAt, removedAt: nowMs, owner: this.#parts.ownerOf(pin) }) <= unfinished.max) return
     const recent = this.#unfinished.filter(({ removedAt }) => nowMs - removedAt < unfinished.ageMsMax)
     const lifetimeOf = ({ agreedAt, removedAt }: Unfinished): number => removedAt - agreedAt
     this.#unfinished = recent.sort((one, other) => lifetimeOf(other) - lifetimeOf(one)).slice(0, unfinished.max / 2)
   }
+}
+
+/** Going back from `since`, returns the moment from which there was a whole hour in which none of the pins was getting blocks. */
+function beforeIdleHour(since: number, pins: readonly Unfinished[]): number {
+  let reached = since
+  let leftMs = hourMs
+  for (const { agreedAt, lastBlockAt } of pins.toSorted((one, other) => other.lastBlockAt - one.lastBlockAt)) {
+    const idleMs = Math.max(0, reached - lastBlockAt)
+    if (idleMs > leftMs) break
+    leftMs -= idleMs
+    reached = Math.min(reached, agreedAt)
+  }
+  return reached - leftMs
 }

@@ -139,3 +139,32 @@ test('a pin inherits the claims of versions that were replaced before they had a
   assert.equal(arriving.inheritedSince({ since: 2 * minuteMs, owner: 'ann/' }), 2 * minuteMs)
   assert.equal(Array.from({ length: 50 }, () => replace()).at(-1), 16)
 })
+
+test('pins that come and go pass a claim on through one hour without progress, and through any time with progress', async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      fc.array(fc.record({ minutes: fc.integer({ min: 1, max: 200 }), isDead: fc.boolean() }), { maxLength: 12 }),
+      async versions => {
+        const { time, arriving, pin } = arrivingPin()
+        let previous = pin
+        /** The minutes in which the version of the time got no block. */
+        const idleMinutes: number[] = []
+        for (const { minutes, isDead } of versions) {
+          for (let minute = 0; minute <= minutes; minute++) {
+            if (minute > 0 && isDead) idleMinutes.push(time.ms / minuteMs)
+            if (minute > 0) time.ms += minuteMs
+            const peers = new Map([['holder', { progress: { nodes: isDead ? 0 : minute } }]])
+            await arriving.watch([{ cid: previous.cid, peers }] as unknown as AsyncIterable<PinStatus>)
+          }
+          const next = { ...pin, cid: testCid(time.ms), timestamp: time.ms }
+          arriving.onPins([{ cid: next.cid, after: next } as PinChange, { cid: previous.cid, before: previous } as PinChange])
+          previous = next
+        }
+        const inheritedMinute = arriving.inheritedSince({ since: time.ms }) / minuteMs
+        const passedIdleMinutes = idleMinutes.filter(minute => minute >= inheritedMinute).length
+        assert.equal(passedIdleMinutes, Math.min(60, idleMinutes.length))
+        if (idleMinutes.length <= 60) assert.equal(inheritedMinute, 0)
+      }
+    )
+  )
+})
