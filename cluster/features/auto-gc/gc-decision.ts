@@ -124,8 +124,7 @@ export function fullnessOf(situation: Pick<GcSituation, 'space' | 'promisedBytes
  */
 export function hasTurn(own: GcClaim, others: readonly GcClaim[], { members, space }: { members: number; space: ReportedSpace }): boolean {
   const isAhead = ({ peer, claimedAt }: GcClaim) => claimedAt < own.claimedAt || (claimedAt === own.claimedAt && peer < own.peer)
-  const isUrgent = isTight(space) || hasReached('nearly full', space)
-  const limit = collectingMax(members) + (isUrgent && members > 2 ? 1 : 0)
+  const limit = collectingMax(members) + (isTight(space) && members > 2 ? 1 : 0)
   return others.filter(isAhead).length < limit
 }
 
