@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { scrypt } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
+import { mkdtempDisposable, readFile, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { setImmediate as nextTask, setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -11,13 +13,21 @@ import { followRealTime, holdTime } from './idle-time.ts'
 const stall = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
 test('neither a stall nor work in the thread pool fires a timeout', async () => {
-  const timeout = AbortSignal.timeout(20)
-  stall(100)
-  await readFile(import.meta.filename)
-  await promisify(scrypt)('password', 'salt', 64)
-  assert.equal(timeout.aborted, false)
-  await sleep(20)
-  assert.equal(timeout.reason.name, 'TimeoutError')
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-idle-time-'))
+  const file = join(folder.path, 'file')
+  const jobs = {
+    writeFile: () => writeFile(file, Buffer.alloc(16 << 20)),
+    readFile: () => readFile(file),
+    scrypt: () => promisify(scrypt)('password', 'salt', 64)
+  }
+  for (const [name, job] of Object.entries(jobs)) {
+    const timeout = AbortSignal.timeout(20)
+    stall(100)
+    await job()
+    assert.equal(timeout.aborted, false, name)
+    await sleep(20)
+    assert.equal(timeout.reason.name, 'TimeoutError')
+  }
 })
 
 test('timers fire exactly when they are due', async () => {

@@ -35,7 +35,7 @@ const referenced = new Set<Timer>()
 const keepAlive = setInterval(() => {}, 1_000).unref()
 /** The step in progress, and the real timer that it waits for. */
 let step: { endMs: number; wait: NodeJS.Timeout | undefined }
-/** The async ids of jobs in the thread pool that `getActiveResourcesInfo` does not list. */
+/** The async ids of jobs in the thread pool that `getActiveResourcesInfo` does not list, such as `readFile` and `writeFile`. */
 const jobs = new Set<number>()
 /** The asynchronous operations that were begun so far, such as writes, immediates and ticks. */
 let operations = 0
@@ -59,9 +59,10 @@ export function useIdleTime(): void {
   Object.assign(timers, { setTimeout: sleep })
   syncBuiltinESMExports()
   createHook({
-    init(id, type) {
+    init(id, type, _trigger, resource) {
       operations++
-      if (type.startsWith('classic_level') || type === 'SCRYPTREQUEST') jobs.add(id)
+      const isFileJob = type === 'FSREQCALLBACK' && resource.constructor.name.endsWith('FileJob')
+      if (isFileJob || type.startsWith('classic_level') || type === 'SCRYPTREQUEST') jobs.add(id)
     },
     before: id => void jobs.delete(id),
     trackPromises: false
