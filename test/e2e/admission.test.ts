@@ -108,7 +108,8 @@ const ways = {
     prepare: ({ laptop }) => addFile(laptop, mib),
     async send({ donor }, file) {
       await donor.kubo.kill()
-      await upload(`${donor.peer.proxy}/api/v0`, file)
+      // An upload that waits for two copies is refused as soon as the target knows that the other Kubo is down.
+      await upload(`${donor.peer.proxy}/api/v0`, file, '&flotilla-wait=committed')
       await donor.kubo.run()
     }
   }

@@ -41,7 +41,8 @@ test('fragments take at most half of the room, and give way to a pin, while shar
   const unpinned = await add(world.kubo(1).url, randomBytes(Math.ceil(20.5 - usedMib()) * mib), 'pin=false')
   await until('it makes room', () => usedMib() < 20, 120_000)
 
-  const later = await add(peer.proxy, randomBytes(mib / 4), '')
+  // An upload needs both members, so it is refused until the first one has the report of that room.
+  const later = await until('an upload is accepted', () => add(peer.proxy, randomBytes(mib / 4), ''))
 
   await until('the later pin has its copy', async () => (await world.holders(later)).length === 2, 120_000)
   await using kubo = kuboClient(world.kubo(1).address, { timeoutMs: 60_000 })

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readdir, readFile, rm, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { appliedWrite } from '../../../cluster/consensus/log/marker.ts'
 import { StateTally } from '../../../cluster/state/checksum.ts'
 import { allRows } from '../../../cluster/state/indexes/group-rows.ts'
@@ -72,6 +73,8 @@ test('a pin that is lost while the peer runs stays in Kubo, the verdict outlasts
   await peers.start(0)
   // The sweep of the start would otherwise meet the damage while the check of the start still counts as recent.
   await peers.sweep(0)
+  // Virtual time passes only once that check has ended. One that ran across the skipped time would count as recent for hours.
+  await sleep(100)
   const copies = peers.copies()
   const value = (await peers.store(0).get(losePin.key)) ?? assert.fail()
   // A sweep reads the index, so the pin looks removed only if its row there is lost too.
