@@ -144,12 +144,17 @@ export class ArrivingPins {
   #addUnfinished(pin: Pin): void {
     const nowMs = this.#parts.nowMs()
     const [agreedAt, seen] = [this.agreedAt(pin), this.#latestProgress(pin.cid)]
-    const lastBlockAt = nowMs - (seen === undefined ? 0 : seen.checkedAt - seen.lastBlockAt)
+    const lastBlockAt = nowMs - (seen === undefined ? 0 : seenIdleMs(seen, agreedAt))
     if (this.#unfinished.push({ agreedAt, lastBlockAt, removedAt: nowMs, owner: this.#parts.ownerOf(pin) }) <= unfinished.max) return
     const recent = this.#unfinished.filter(({ removedAt }) => nowMs - removedAt < unfinished.ageMsMax)
     const lifetimeOf = ({ agreedAt, removedAt }: Unfinished): number => removedAt - agreedAt
     this.#unfinished = recent.sort((one, other) => lifetimeOf(other) - lifetimeOf(one)).slice(0, unfinished.max / 2)
   }
+}
+
+/** A pin of which no holder has reported a block was idle from the start, also before this peer first looked at it. */
+function seenIdleMs({ nodes, fetchedMs, lastBlockAt, checkedAt }: Progress, agreedAt: number): number {
+  return checkedAt - (nodes + fetchedMs === 0 ? agreedAt : lastBlockAt)
 }
 
 /** Going back from `since`, returns the moment from which there was a whole hour in which none of the pins was getting blocks. */

@@ -150,9 +150,9 @@ test('pins that come and go pass a claim on through one hour without progress, a
         /** The minutes in which the version of the time got no block. */
         const idleMinutes: number[] = []
         for (const { minutes, isDead } of versions) {
-          for (let minute = 0; minute <= minutes; minute++) {
-            if (minute > 0 && isDead) idleMinutes.push(time.ms / minuteMs)
-            if (minute > 0) time.ms += minuteMs
+          for (let minute = 1; minute <= minutes; minute++) {
+            if (isDead) idleMinutes.push(time.ms / minuteMs)
+            time.ms += minuteMs
             const peers = new Map([['holder', { progress: { nodes: isDead ? 0 : minute } }]])
             await arriving.watch([{ cid: previous.cid, peers }] as unknown as AsyncIterable<PinStatus>)
           }
