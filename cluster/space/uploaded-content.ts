@@ -1,5 +1,5 @@
 /**
- * Remembers what clients have uploaded and pinned through this member. With one Kubo, such content is whole when the client links it into
+ * Remembers what clients have uploaded through this member. With one Kubo, such content is whole when the client links it into
  * MFS, which fetches only the root. Here the upload may have gone to another member, or the pin to other holders, so it is fetched first.
  */
 import type { ReadPermit } from '../../src/api/read-permits.ts'

@@ -14,8 +14,10 @@ import type { Query } from '../../src/api/json/options.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { ClusterError, messageOf, refused } from '../../src/errors.ts'
 import { AbortScope, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { formOf } from '../kubo/commands/arguments.ts'
 import { type Layout, layout, layoutOf, readImportSettings } from '../kubo/failover/import-settings.ts'
 import { byteLinesOf } from '../kubo/http/lines.ts'
+import { ImportedBlocks } from '../kubo/leases/imported-blocks.ts'
 import { readAddOptions } from './add-options.ts'
 import { requireRight } from './routes.ts'
 import { type Added, type UploadCall, type UploadParts, upload } from './upload.ts'
@@ -81,6 +83,11 @@ export class UploadRelay implements AsyncDisposable {
     signal.throwIfAborted()
     signal.addEventListener('abort', () => accepted.stream.destroy(), { once: true })
     body.pipe(accepted.stream)
+    const form = formOf(['Content-Type', call.type])
+    if (options.command === 'dag/import' && typeof form !== 'string') {
+      const archives = new ImportedBlocks(form.boundary, this.#parts.uploads)
+      body.on('data', bytes => archives.read(bytes))
+    }
     for await (const answer of accepted.answers) {
       if (answer.kind === 'line' && answer.line.cid !== null) this.#parts.uploads.onUploaded(answer.line.cid)
       if (answer.kind === 'line' || answer.kind === 'copies') yield answer.line

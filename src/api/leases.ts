@@ -11,7 +11,7 @@ export interface LeaseApi {
   beforeManualUnpin(cid: Cid, options: Abortable): Promise<void>
   /** Call it once Kubo has removed that pin. The pin of a later upload would otherwise count as manual. */
   afterManualUnpin(cid: Cid): Promise<void>
-  /** A client has uploaded and pinned this file or folder through this member, whichever Kubo has stored it. */
+  /** A client has uploaded this file or folder through this member, whichever Kubo has stored it. */
   onUploaded(cid: Cid): void
   /** Whether that is so for the CID with which a path begins. */
   isUploaded(path: string): Promise<boolean>

@@ -4,6 +4,7 @@ import { cidBytes, cidFromBytes, layoutOf, multihashOf } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
 
 export const rawCodec = 0x55
+export const dagPbCodec = 0x70
 /** The empty block, which its CID contains. */
 export const emptyCid = 'bafkqaaa' as Cid
 /** The root of an unused MFS. */
@@ -16,7 +17,7 @@ export function blockCid(cid: Cid): Cid {
 
 /** @param bytes a CID of either version @throws Error if they are none */
 export function blockCidOf(bytes: Uint8Array): Cid {
-  const v1 = isCidV0(bytes, 0, bytes.length) ? withCodec(0x70, bytes) : bytes
+  const v1 = isCidV0(bytes, 0, bytes.length) ? withCodec(dagPbCodec, bytes) : bytes
   if (v1[0] !== 1) throw new Error('a CID is malformed')
   return cidFromBytes(v1)
 }

@@ -121,6 +121,33 @@ test('an upload that is linked into MFS is fetched whole from its holder, and an
   assert.deepEqual([await isWhole(uploaded), await isWhole(other)], [true, false])
 })
 
+test('so is a file inside an archive, also if another member has taken the archive', async () => {
+  const archiveWithFile = async ({ hasRoot }) => {
+    const added = await world.kubo(1).call('add?progress=false&pin=false&wrap-with-directory=true', formOf(randomBytes(mib)))
+    const [file, folder] = added.text.match(/Qm\w+/g)
+    const exported = await (await fetch(`${world.kubo(1).url}/api/v0/dag/export?arg=${folder}`, { method: 'POST' })).bytes()
+    // The header is shorter than 128 bytes, so its length takes one byte.
+    const sections = exported.subarray(1 + exported[0])
+    return { file, folder, bytes: hasRoot ? exported : Buffer.concat([carHeader(), sections]) }
+  }
+  const [moved, relayed] = [await archiveWithFile({ hasRoot: true }), await archiveWithFile({ hasRoot: false })]
+  const atSecond = `replication=1&user-allocations=${await world.idOf(1)}`
+  const rest = `http://127.0.0.1:${world.peer(0).rest.split('/').at(-1)}`
+  assert.match(await (await fetch(`${rest}/add?format=car&${atSecond}`, { method: 'POST', body: formOf(moved.bytes) })).text(), /"cid"/)
+  await until('only the holder has the archive pinned', async () => (await world.holders(moved.folder)).join() === '1')
+  await Array.fromAsync(world.peer(0).client.collectGarbage({ which: 'local' }))
+  await world.kubo(0).stop()
+  await call('dag/import?flotilla-wait=committed', relayed.bytes)
+  await world.kubo(0).run()
+  await until('the first member is ready', async () => (await fetch(`${rest}/health/ready`)).ok)
+
+  for (const { file } of [moved, relayed]) {
+    assert.equal(await has(file), false)
+    await call(`files/cp?arg=/ipfs/${file}&arg=/${file}`)
+    assert.ok(await isWhole(file))
+  }
+})
+
 test("a node that is put with a pin gets the blocks that it links to, and a customer's is refused if no node has them", async () => {
   const nodeOf = (cid: Cid) => JSON.stringify({ link: { '/': cid } })
   const unsent = () => blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...randomBytes(32))))

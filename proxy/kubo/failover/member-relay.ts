@@ -13,6 +13,7 @@ import type { PeerId } from '../../../src/types.ts'
 import { reverseProxyOf } from '../../http/reverse-proxy.ts'
 import { type Gate, isCors } from '../access/gate.ts'
 import type { Ports } from '../access/origins.ts'
+import { formOf } from '../commands/arguments.ts'
 import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
@@ -21,6 +22,7 @@ import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
 import type { Header, ResponseWriter } from '../http/response-writer.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
 import { jsonOf, kuboFailure } from '../http/upstream.ts'
+import { ImportedBlocks } from '../leases/imported-blocks.ts'
 import { NamedCids } from '../leases/named-cids.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
 import type { KuboProfile } from './kubo-profile.ts'
@@ -57,6 +59,8 @@ interface MemberRequest extends Pick<FailoverClient, 'canWait'> {
   readonly isForHolder?: boolean
   /** Has the body, if the request is a client's. */
   readonly exchange?: ReplayableExchange
+  /** The body is a form with archives. */
+  readonly isImport?: boolean
   readonly signal: AbortSignal
 }
 
@@ -167,7 +171,8 @@ export class MemberRelay implements Disposable {
     const { head, address = '', signal } = exchange
     const { path, query } = targetForMember(head)
     const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), isUpload, canWait, exchange, signal }
-    if (!isUpload || command === 'dag/import') return { ...request, target: `${path}?${query}`, relay: { address } }
+    const isImport = command === 'dag/import'
+    if (!isUpload || isImport) return { ...request, target: `${path}?${query}`, relay: { address }, isImport }
     const { imports } = this.#parts.profile
     if (imports === null) throw otherCids('it has not shown its Import settings to this peer, which needs /api/v0/config/show for that')
     const relay = { address, ...(command === 'add' && { layout: layoutOf(imports) }) }
@@ -199,11 +204,14 @@ export class MemberRelay implements Disposable {
     throw failure
   }
 
-  async #send(member: PeerId, { target, headers, relay, isUpload, isForHolder, exchange, signal }: MemberRequest): Promise<MemberResponse> {
+  async #send(member: PeerId, request: MemberRequest): Promise<MemberResponse> {
+    const { target, headers, relay, isUpload, isImport, isForHolder, exchange, signal } = request
     const idle = isForHolder ? this.#connections.take(member) : undefined
     const connection = idle ?? memberConnection(await this.#parts.cluster.connect(member, { isUpload, signal }))
     connection.stream.write(relayedHead(target, headers, relay), 'latin1')
-    if (exchange) sendBody(exchange, connection.stream)
+    const form = isImport && exchange ? formOf(exchange.head.headers) : 'none'
+    const archives = typeof form === 'string' ? undefined : new ImportedBlocks(form.boundary, this.#parts.uploads)
+    if (exchange) sendBody(exchange, connection.stream, archives)
     const keep = isForHolder ? () => this.#connections.keep(member, connection) : undefined
     return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), keep, signal })
   }
@@ -237,9 +245,10 @@ function headersFor(
   return Object.entries(values).flatMap(([name, value]): Header[] => (value === undefined ? [] : [[name, value]]))
 }
 
-function sendBody(exchange: ReplayableExchange, connection: Duplex): void {
+function sendBody(exchange: ReplayableExchange, connection: Duplex, archives: ImportedBlocks | undefined): void {
   connection.on('drain', () => exchange.resumeBody())
   exchange.consumeBody({
+    content: bytes => archives?.read(bytes),
     raw: bytes => connection.writable && connection.write(bytes),
     end: isWhole => {
       if (!isWhole) connection.end()

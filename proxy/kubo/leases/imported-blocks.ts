@@ -1,9 +1,10 @@
 /**
  * Lists the blocks of the archives in a form as it passes. The roots in a header need not link to them: the parts of a large archive may
- * have no root, one that comes later, or the empty block in its place.
+ * have no root, one that comes later, or the empty block in its place. Kubo's answer names no file or folder inside an archive, so the
+ * listed ones are reported as uploaded from here.
  */
-import { type Lease, leasedBlocksMax } from '../../../src/api/leases.ts'
-import { blockCid, inlineBytes, rawCid } from '../../../src/blocks/cids.ts'
+import { type Lease, type LeaseApi, leasedBlocksMax } from '../../../src/api/leases.ts'
+import { blockCid, dagPbCodec, inlineBytes, partsOf, rawCid } from '../../../src/blocks/cids.ts'
 import type { Cid } from '../../../src/types.ts'
 import { FormParts } from '../../http/form-parts.ts'
 import { ArchiveBlocks } from '../pipeline/archive-blocks.ts'
@@ -16,15 +17,17 @@ interface Archive {
 }
 
 export class ImportedBlocks {
+  readonly #leases: Pick<LeaseApi, 'onUploaded'>
   readonly #form: FormParts
   readonly #blocks: Cid[] = []
   #current: Archive | undefined
-  /** Two of the roots at most, without those that contain their block. */
+  /** Up to two of the roots. Inline CIDs are left out, because they need no stored block. */
   readonly #roots = new Set<Cid>()
   #isEachWithRoot = true
   #isMalformed = false
 
-  constructor(boundary: string) {
+  constructor(boundary: string, leases: Pick<LeaseApi, 'onUploaded'>) {
+    this.#leases = leases
     this.#form = new FormParts(boundary, {
       onHead() {},
       onPart: () => (this.#current = { reader: new ArchiveBlocks(), offset: 0, first: this.#blocks.length }),
@@ -61,9 +64,15 @@ export class ImportedBlocks {
   #readContent(bytes: Buffer): void {
     const archive = this.#current
     if (archive === undefined || (!this.#isListed && archive.reader.roots !== undefined)) return
-    archive.reader.read(bytes, archive.offset, ({ cid }) => void (this.#isListed && this.#blocks.push(cid)))
+    archive.reader.read(bytes, archive.offset, ({ cid }) => this.#addBlock(cid))
     archive.offset += bytes.length
     this.#isMalformed ||= archive.reader.isMalformed
+  }
+
+  #addBlock(cid: Cid): void {
+    if (!this.#isListed) return
+    this.#blocks.push(cid)
+    if (partsOf(cid).codec === dagPbCodec) this.#leases.onUploaded(cid)
   }
 
   #endArchive(): void {

@@ -1,4 +1,4 @@
-/** The permit and the lease of an upload that a server sends to Kubo itself. It also tells the peer what the client has pinned by it. */
+/** The permit and the lease of an upload that a server sends to Kubo itself. It also tells the peer what the client has uploaded. */
 import type { Lease, LeaseApi, LeaseKind, LeaseOptions } from '../../../src/api/leases.ts'
 import type { UploadApi, UploadPermit } from '../../../src/api/upload-pipeline.ts'
 import { ImportedBlocks } from './imported-blocks.ts'
@@ -19,6 +19,8 @@ export class UploadLease implements Disposable {
   readonly permit: UploadPermit | undefined
   readonly #leases: Pick<LeaseApi, 'onUploaded'>
   readonly #pins: boolean
+  /** Whether the CIDs in the answer lead only to blocks that were uploaded or pinned. A single node may link to any content. */
+  readonly #namesWholeContent: boolean
   /** Kubo stores every upload without a pin. */
   readonly #lease: Lease
   readonly #archives: ImportedBlocks | undefined
@@ -36,8 +38,9 @@ export class UploadLease implements Disposable {
     this.permit = permit
     this.#leases = leases
     this.#pins = pins
+    this.#namesWholeContent = pins || command === 'add'
     this.#lease = lease
-    this.#archives = command === 'dag/import' ? new ImportedBlocks(boundary ?? '') : undefined
+    this.#archives = command === 'dag/import' ? new ImportedBlocks(boundary ?? '', leases) : undefined
   }
 
   /**
@@ -72,8 +75,8 @@ export class UploadLease implements Disposable {
     this.#hasUnpinnedRoot ||= hasFailed
     for (const cid of hasFailed ? [] : cidsIn(line)) {
       this.#hasNamed = true
-      if (this.#pins) this.#leases.onUploaded(cid)
-      else this.#lease.keep(cid)
+      if (this.#namesWholeContent) this.#leases.onUploaded(cid)
+      if (!this.#pins) this.#lease.keep(cid)
     }
   }
 
