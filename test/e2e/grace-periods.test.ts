@@ -122,12 +122,12 @@ test('an upload that is linked into MFS is fetched whole from its holder, and an
 })
 
 test('so is a file inside an archive, also if another member has taken the archive', async () => {
-  const archiveWithFile = async ({ hasRoot }) => {
+  const archiveWithFile = async ({ hasRoot }: { hasRoot: boolean }) => {
     const added = await world.kubo(1).call('add?progress=false&pin=false&wrap-with-directory=true', formOf(randomBytes(mib)))
-    const [file, folder] = added.text.match(/Qm\w+/g)
+    const [file, folder] = added.text.match(/Qm\w+/g) as [Cid, Cid]
     const exported = await (await fetch(`${world.kubo(1).url}/api/v0/dag/export?arg=${folder}`, { method: 'POST' })).bytes()
     // The header is shorter than 128 bytes, so its length takes one byte.
-    const sections = exported.subarray(1 + exported[0])
+    const sections = exported.subarray(1 + (exported[0] ?? 0))
     return { file, folder, bytes: hasRoot ? exported : Buffer.concat([carHeader(), sections]) }
   }
   const [moved, relayed] = [await archiveWithFile({ hasRoot: true }), await archiveWithFile({ hasRoot: false })]
