@@ -5,7 +5,7 @@ import { introduce, openNetwork } from '../test/support/network.ts'
 import { until } from '../test/support/until.ts'
 
 /** @returns milliseconds a MiB, of sender and receiver together */
-export async function carrierCosts(mebibytes: number): Promise<Record<'borrowed' | 'carrier' | 'libp2p', number>> {
+export async function carrierCosts(mebibytes: number): Promise<Record<'carrier' | 'libp2p', number>> {
   await using receiver = await openNetwork()
   await using sender = await openNetwork()
   const piece = Buffer.alloc(128 << 10, 'content')
@@ -28,8 +28,6 @@ export async function carrierCosts(mebibytes: number): Promise<Record<'borrowed'
     return costMs / mebibytes
   }
   return {
-    // As the gateway reads.
-    borrowed: await costOf(() => receiver.carrier.open(sender.self, 'bench', { onBytes: () => {} })),
     carrier: await costOf(() => receiver.carrier.open(sender.self, 'bench')),
     libp2p: await costOf(() => receiver.openSocket(sender.self, '/bench'))
   }

@@ -63,10 +63,8 @@ if (wanted.includes('first-byte')) await firstByte()
 if (wanted.includes('commits')) await commits()
 if (table.length > 0) console.log(table.toString())
 if (wanted.includes('carrier')) {
-  const { borrowed, carrier, libp2p } = await carrierCosts(Math.ceil(128 * scale))
-  lines.push(
-    `CPU ms a MiB of sender and receiver: the carrier ${borrowed.toFixed(1)} (${carrier.toFixed(1)} by data events), a stream of libp2p ${libp2p.toFixed(1)}`
-  )
+  const { carrier, libp2p } = await carrierCosts(Math.ceil(128 * scale))
+  lines.push(`CPU ms a MiB of sender and receiver: the carrier ${carrier.toFixed(1)}, a stream of libp2p ${libp2p.toFixed(1)}`)
 }
 if (wanted.includes('failover')) await failover()
 console.log(lines.join('\n'))

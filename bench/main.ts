@@ -18,7 +18,8 @@ const benchmarks: Readonly<Record<string, string>> = {
   scrub: 'a scrub, beside ipfs repo verify',
   'small-uploads': 'small uploads between distant members and beside large ones, also with ipfs-cluster',
   stored: 'peers and Kubos with many stored pins',
-  sync: 'the cost of syncing blocks'
+  sync: 'the cost of syncing blocks',
+  transfers: 'small calls and large transfers at the IPFS proxy and the gateway, beside another checkout'
 }
 
 const [name, ...words] = process.argv.slice(2)

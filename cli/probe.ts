@@ -1,8 +1,6 @@
 /** Checks ports of this machine without a login. */
-import { get, type IncomingMessage } from 'node:http'
-import { get as getSecurely } from 'node:https'
 import { createServer } from 'node:net'
-import { text } from 'node:stream/consumers'
+import { requestOnce } from '../src/request-once.ts'
 import { socketAddressOf } from '../src/text/address.ts'
 
 /** Shorter than the usual limit for health checks of containers. */
@@ -16,14 +14,9 @@ export interface ProbedServer {
 
 /** The certificate is not checked, because it is for public names and not for this address. @throws the error of the connection */
 export async function probe({ address, speaksHttps }: ProbedServer, path: string): Promise<{ status: number; body: string }> {
-  const socket = socketAddressOf(address)
-  const where = 'path' in socket ? { socketPath: socket.path } : { host: socket.host, port: socket.port }
-  const options = { ...where, path, agent: false, signal: AbortSignal.timeout(probeTimeoutMs) }
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const request = speaksHttps ? getSecurely({ ...options, rejectUnauthorized: false }, resolve) : get(options, resolve)
-    request.on('error', reject)
-  })
-  return { status: response.statusCode ?? 0, body: await text(response) }
+  const server = { ...socketAddressOf(address), tls: speaksHttps === true }
+  const { status, body } = await requestOnce(server, { path, acceptsAnyCertificate: true, signal: AbortSignal.timeout(probeTimeoutMs) })
+  return { status, body: body.toString() }
 }
 
 /** A refill may take days, in which the peer serves its clients. */

@@ -269,11 +269,18 @@ test('loops, pools, state files and outbound HTTP are each written once', () => 
   assert.deepEqual(users(/\brunWorker\(/), ['src/runtime/lifetime.ts'])
   assert.deepEqual(users(/Promise\.all(Settled)?\(\s*Array\.from\(\{ length: .*\}, \w+\)/), [])
   assert.deepEqual(users(/\brename\(.*\.new`/), ['src/runtime/files.ts'])
-  // The files in cli/up call only daemons on this machine.
-  assert.deepEqual(users(/http-agent\.ts'|import\('undici'\)|(?<![#.\w])fetch\(/, /^cli\//), [
+  // The probe and the files in cli/up call only daemons on this machine.
+  assert.deepEqual(users(/(http-agent|request-once)\.ts'|import\('undici'\)|(?<![#.\w])fetch\(/, /^cli\//), [
     'cli/http-client.ts',
+    'cli/probe.ts',
     'cli/up/built-in-node/neighbours.ts',
     'cli/up/etcd.ts',
     'cli/up/nodes/migration.ts'
   ])
+  // Outside browsers, every call is made by undici, except those that http-proxy and kubo-rpc-client make.
+  assert.deepEqual(users(/from 'undici\/|(?<![#.\w]|async )fetch\(/, /^(?!proxy\/dashboard\/page)/), [
+    'src/client/fetch-transport.ts',
+    'src/runtime/http-agent.ts'
+  ])
+  assert.deepEqual(users(/import \{[^}]*\b(get|request|Agent)\b[^}]*\} from 'node:https?'/), ['proxy/gateway/kubo-gateways.ts'])
 })

@@ -2,6 +2,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { cannotStart } from '../../src/errors.ts'
+import { requestOnce } from '../../src/request-once.ts'
 import { configFileOf, loadConfig } from '../config/file.ts'
 import { exists } from '../folder/peer-folder.ts'
 import type { PeerLayout } from './nodes/layout.ts'
@@ -73,6 +74,8 @@ export async function startEtcd(
 }
 
 async function isHealthy(endpoint: string): Promise<boolean> {
-  const answer = await fetch(`${endpoint}/health`, { signal: AbortSignal.timeout(1_000) }).catch(() => undefined)
-  return answer?.ok ?? false
+  const { hostname: host, port } = new URL(endpoint)
+  const request = { path: '/health', signal: AbortSignal.timeout(1_000) }
+  const answer = await requestOnce({ host, port: Number(port), tls: false }, request).catch(() => undefined)
+  return answer?.status === 200
 }

@@ -4,7 +4,7 @@
  */
 import { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
-import { ChunkWriter, chunkBytes, type OnBytes, recycle } from '../../src/runtime/chunks.ts'
+import { ChunkWriter, chunkBytes, recycle } from '../../src/runtime/chunks.ts'
 import { PacedReader } from '../../src/runtime/paced-reader.ts'
 import type { PeerId } from '../../src/types.ts'
 import { unreachablePeer } from './link.ts'
@@ -15,7 +15,6 @@ const keepAliveMs = 30_000
 
 export class CarrierStream extends Duplex {
   readonly peer: PeerId
-  readonly #onBytes: OnBytes | undefined
   readonly #chunks = new ChunkWriter(chunk => this.#push(chunk))
   readonly #pace = new PacedReader({ pause: () => this.#socket?.pause(), resume: () => this.#socket?.resume() })
   #socket: TLSSocket | undefined
@@ -27,12 +26,10 @@ export class CarrierStream extends Duplex {
   #missingBytes = 0
   #hasEndArrived = false
 
-  /** @param onBytes replaces `data` events. Its owner paces the reads */
-  constructor(peer: PeerId, onBytes?: OnBytes) {
+  constructor(peer: PeerId) {
     // Writes that wait behind another are copied twice, so only small ones may.
     super({ writableHighWaterMark: 16 << 10 })
     this.peer = peer
-    this.#onBytes = onBytes
     // A stream can break while it waits in a pool, or before its user has it.
     this.on('error', () => {})
   }
@@ -49,16 +46,6 @@ export class CarrierStream extends Duplex {
   /** As `write`, for bytes that are valid only during the call. */
   writeBorrowed(bytes: Buffer): boolean {
     return this.write(this.writableLength === 0 && this.writableCorked === 0 ? bytes : Buffer.from(bytes))
-  }
-
-  override pause(): this {
-    if (this.#onBytes !== undefined) this.#socket?.pause()
-    return super.pause()
-  }
-
-  override resume(): this {
-    if (this.#onBytes !== undefined) this.#socket?.resume()
-    return super.resume()
   }
 
   override _read(): void {
@@ -110,11 +97,8 @@ export class CarrierStream extends Duplex {
       const content = bytes.subarray(at, at + this.#missingBytes)
       at += content.length
       this.#missingBytes -= content.length
-      if (this.#onBytes !== undefined) this.#onBytes(content, this.#missingBytes > 0)
-      else {
-        this.#chunks.write(content)
-        if (this.#missingBytes === 0) this.#chunks.flush()
-      }
+      this.#chunks.write(content)
+      if (this.#missingBytes === 0) this.#chunks.flush()
     }
   }
 

@@ -12,7 +12,7 @@ import type { Duplex } from 'node:stream'
 import type { SecureContext, Server, TLSSocket } from 'node:tls'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf, refused } from '../../src/errors.ts'
-import { type OnBytes, readsInto } from '../../src/runtime/chunks.ts'
+import { readsInto } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../src/runtime/mutexes.ts'
@@ -55,11 +55,6 @@ interface Ticket {
  * An error refuses the stream, and reaches the member. `signal` is valid until the promise settles.
  */
 export type Accept = (stream: CarrierStream, context: { readonly from: PeerId; readonly signal: AbortSignal }) => void | Promise<void>
-
-export interface OpenOptions extends Abortable {
-  /** Gets the received bytes without a copy. `pause` and `resume` still control their flow, and the caller needs a `PacedReader`. */
-  readonly onBytes?: OnBytes | undefined
-}
 
 export interface CarrierParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle' | 'onConnection'>
@@ -111,13 +106,13 @@ export class Carrier implements Disposable {
    * @throws ClusterError `peer_unreachable` if the member cannot be dialled, or has no carrier; `refused` if it lacks the service;
    *   `overloaded`; the fault with which the service refuses
    */
-  async open(peer: PeerId, service: string, { onBytes, signal }: OpenOptions = {}): Promise<Duplex> {
+  async open(peer: PeerId, service: string, { signal }: Abortable = {}): Promise<Duplex> {
     const { clock, addressesOf } = this.#parts
     using _lane = await this.#lanes.lock(`${peer} ${this.#openedCount++ % openingMax}`, { signal })
     const failure = this.#failures.get(peer)
     if (failure !== undefined && clock.monotonicMs() - failure.atMs < unreachableMs) throw failure.error
     const addresses = addressesOf(peer)
-    const stream = track(new CarrierStream(peer, onBytes), this.#outbound)
+    const stream = track(new CarrierStream(peer), this.#outbound)
     try {
       const ticket = await this.#requestTicket(peer, service, signal)
       const socket = await this.#dial(stream, { addresses, ticket, signal })

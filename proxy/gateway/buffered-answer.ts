@@ -18,7 +18,7 @@ interface Delivery {
   /** Whether its sources hash the blocks that they read. */
   readonly isChecked: boolean
   /** Called when {@link BufferedAnswer.sendTo} no longer needs the body. */
-  readonly onSent: () => void
+  readonly onSent?: () => void
 }
 
 export class BufferedAnswer {
@@ -32,7 +32,7 @@ export class BufferedAnswer {
   readonly isChecked: boolean
   readonly errored = null
   readonly #body: Buffer
-  readonly #onSent: () => void
+  readonly #onSent: (() => void) | undefined
 
   constructor(response: BufferedResponse, { source, resumes = 0, isChecked, onSent }: Delivery) {
     this.statusCode = response.statusCode

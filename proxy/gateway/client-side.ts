@@ -12,8 +12,6 @@ const hopByHop = /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|
 const notForClient = new RegExp(`${hopByHop.source}|^${requestIdHeader}$`, 'i')
 /** Kubo gets no body, and the gateway itself decides the host and the format. */
 const notForKubo: ReadonlySet<string> = new Set(['content-length', 'expect', 'x-forwarded-host', 'accept'])
-/** Older Kubos repeat the decoded path in a header, and Node refuses to send control characters. */
-const invalidValue = /[^\t\x20-\x7e\x80-\xff]/
 /** For a client that has stopped reading. Longer than the idle timeout for Kubo. */
 const idleTimeoutMs = 125_000
 const answerEvent = Symbol('answer')
@@ -73,7 +71,7 @@ function headersForClient(rawHeaders: readonly string[]): string[] {
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = rawHeaders[at] ?? ''
     const value = rawHeaders[at + 1] ?? ''
-    if (!notForClient.test(name) && !invalidValue.test(value)) headers.push(name, value)
+    if (!notForClient.test(name)) headers.push(name, value)
   }
   return headers
 }

@@ -2,7 +2,6 @@
 import type { ContentApi } from '../../src/api/gateway.ts'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
 import { gatewayAdvice } from '../../src/kubo/gateway.ts'
-import { recycle } from '../../src/runtime/chunks.ts'
 import { AbortScope } from '../../src/runtime/lifetime.ts'
 import { decodePath } from '../../src/sites/paths.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -146,7 +145,8 @@ export class GatewayUpstream implements Disposable {
       if (response.statusCode === 500) this.#reportFailedRead(request, source)
       return response
     } catch (error) {
-      if (!signal.aborted) gateway.record(false)
+      // Older Kubos repeat the decoded path in a header, so a visitor can cause a response with a control character, which no parser takes.
+      if (!signal.aborted) gateway.record(error instanceof Error && error.name === 'HTTPParserError')
       throw error
     } finally {
       signal.removeEventListener('abort', abort)
@@ -173,8 +173,5 @@ function hasArrived({ complete, destroyed, readableLength, rawTrailers }: KuboRe
 
 function bufferedAnswerOf(response: KuboResponse, body: Buffer, { kind }: Source, isChecked: boolean): BufferedAnswer {
   const { statusCode = 502, statusMessage, headers, rawHeaders } = response
-  return new BufferedAnswer(
-    { statusCode, statusMessage, headers, rawHeaders, body },
-    { source: kind, isChecked, onSent: () => recycle(body) }
-  )
+  return new BufferedAnswer({ statusCode, statusMessage, headers, rawHeaders, body }, { source: kind, isChecked })
 }

@@ -32,10 +32,10 @@ export function closeLingering(socket: Socket): void {
     dropped += bytes.length
     if (dropped > lingerBytesMax) socket.destroy()
   })
-  socket.once('end', () => socket.destroySoon())
+  // A socket closes by itself once both of its sides have ended.
   socket.end(destroyLater)
-  socket.resume()
-  if (socket.readableEnded) socket.destroySoon()
+  // If Node's server has paused the socket, the stream still takes its last read for pending. An empty chunk ends that read.
+  socket.resume().push(Buffer.alloc(0))
 }
 
 /** Resets a connection, so that the client does not mistake the response for complete. What has not reached the client is lost. */
@@ -51,24 +51,17 @@ export function resetConnection(socket: Socket): void {
   }
 }
 
-/**
- * As {@link resetConnection}, once the client has had time to read what was written.
- *
- * @param onReset called after the reset, or when the client has left before
- */
-export function resetLater(socket: Socket, onReset: () => void = () => {}): void {
+/** As {@link resetConnection}, once the client has had time to read what was written. */
+export function resetLater(socket: Socket): void {
   let timer = setTimeout(() => resetConnection(socket), stallTimeoutMs)
   // The callback of an empty write comes when the kernel has everything that was written before.
   socket.write('', error => {
     clearTimeout(timer)
     if (error) return // the client has left
-    const sending = Math.min(socket.bytesWritten, kernelBytesMax) / (1 << 20)
+    const sending = Math.min(socket.bytesWritten ?? 0, kernelBytesMax) / (1 << 20)
     timer = setTimeout(() => resetConnection(socket), resetMs + resetMsPerMiB * sending)
   })
-  socket.once('close', () => {
-    clearTimeout(timer)
-    onReset()
-  })
+  socket.once('close', () => clearTimeout(timer))
 }
 
 /**
@@ -76,11 +69,18 @@ export function resetLater(socket: Socket, onReset: () => void = () => {}): void
  * body without a limit, or stop reading and block the connection.
  */
 export function endWithUnreadBody(request: IncomingMessage, response: ServerResponse): void {
-  const { socket } = response
   const isLong = request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > shortBytesMax
-  if (socket === null || request.complete || !(isLong || request.readableDidRead)) return
+  if (response.socket === null || request.complete || !(isLong || request.readableDidRead)) return
   response.setHeader('Connection', 'close')
+  lingerAfterResponse(request)
+}
+
+/** For a response with `Connection: close`. If the request is still arriving when that has been sent, the close is a lingering one. */
+export function lingerAfterResponse(request: IncomingMessage): void {
+  const { socket } = request
   const { destroySoon } = socket
+  // A stream between members has no such method, and Node only ends it.
+  if (destroySoon === undefined) return
   // Node's server calls this method when the response has been sent.
   socket.destroySoon = () => {
     socket.destroySoon = destroySoon

@@ -17,8 +17,10 @@ interface LoggedRequest extends IncomingMessage {
 /**
  * Call it with each request. Afterwards `request.id` is set: to the client's own `X-Request-Id` if that is valid. Requests are logged at level `debug`,
  * because there may be thousands a second, and at level `error` if the status is 500.
+ *
+ * @param options.is500Expected on this port, status 500 shows no fault of the peer
  */
-export function requestLog(log: Log): RequestLogger {
+export function requestLog(log: Log, { is500Expected = false }: { readonly is500Expected?: boolean } = {}): RequestLogger {
   const prefix = randomBytes(4).toString('hex')
   let count = 0
   // `Log` is the subset of pino that the modules use. The object is always a pino logger.
@@ -27,10 +29,15 @@ export function requestLog(log: Log): RequestLogger {
     logger,
     quietReqLogger: true,
     customAttributeKeys: { reqId: 'requestId' },
-    customLogLevel: (_request, response, error) => (error || response.statusCode === 500 ? 'error' : 'debug'),
-    // Headers and values of options may hold a password.
+    customLogLevel: (_request, response, error) => (error || (response.statusCode === 500 && !is500Expected) ? 'error' : 'debug'),
+    // Headers, the values of options, and the part before the host of an absolute URL may hold a password.
     serializers: {
-      req: ({ method, url }) => ({ method, url: String(url).replace(/=[^&]*/g, '=…') }),
+      req: ({ method, url }) => ({
+        method,
+        url: String(url)
+          .replace(/^[a-z]+:\/\/[^/?]*/i, '')
+          .replace(/=[^&]*/g, '=…')
+      }),
       res: ({ statusCode }) => ({ statusCode })
     }
   })

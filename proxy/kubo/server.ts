@@ -4,8 +4,7 @@
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
-import { createServer, type Server, type Socket } from 'node:net'
-import type { Duplex } from 'node:stream'
+import type { Socket } from 'node:net'
 import type { Access, Caller, ClusterApi } from '../../src/api/cluster-api.ts'
 import type { ReturnLevel } from '../../src/api/copy-levels.ts'
 import { tokenIn } from '../../src/api/customers.ts'
@@ -13,7 +12,7 @@ import type { ContentApi } from '../../src/api/gateway.ts'
 import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { allows } from '../../src/api/rights.ts'
 import type { UploadApi } from '../../src/api/upload-pipeline.ts'
-import { ClusterError, expiredTokenOf, isFault, messageOf } from '../../src/errors.ts'
+import { ClusterError, expiredTokenOf, isFault } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -42,12 +41,14 @@ import { MemberRelay } from './failover/member-relay.ts'
 import { outageWorker } from './failover/outages.ts'
 import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
-import { Connection, type ConnectionParts, type Decision, type Exchange, type FinalDecision, finalDecision } from './http/connection.ts'
 import { DownloadSlots, downloadCommands } from './http/download-slots.ts'
+import type { Exchange, Serve } from './http/exchange.ts'
 import { hasBody, headerOf, headerPairs, type RequestHead, valuesOf } from './http/head.ts'
+import { type PassListener, passThrough } from './http/pass-through.ts'
+import { RpcServer } from './http/rpc-server.ts'
 import { isOfApi, readQuery, requestPathOf, splitTarget } from './http/target.ts'
 import { Upstream } from './http/upstream.ts'
-import { leasedCall } from './leases/leased-calls.ts'
+import { serveLeased } from './leases/leased-calls.ts'
 import { storingOf } from './leases/storing-commands.ts'
 import { contentReadOf } from './reads/content-read.ts'
 import { ReadRouter } from './reads/read-router.ts'
@@ -110,12 +111,8 @@ interface Client {
   readonly address: string
   /** The call comes from another member, which has authorized its client. */
   readonly relay?: Relay
-  /** Kubo has just failed to answer this request. */
-  readonly outage?: ClusterError | undefined
 }
 
-/** Kubo does not fail at a bad block inside a file, but waits for another node to send it. */
-const stallCheckMs = 2_000
 const pageNotNamed =
   'a * in API.HTTPHeaders.Access-Control-Allow-Origin of Kubo lets no page use the cluster: replace it with the origins of your pages, or have them send a token'
 const secretMissing =
@@ -154,10 +151,9 @@ class IpfsProxy implements OpenServer {
   readonly #reads: ReadRouter
   readonly #downloads = new DownloadSlots()
   readonly #subscriptions = new DisposableStack()
-  readonly #servers: Server[] = []
-  readonly #connections = new Set<Connection>()
-  /** By client: whether the caller that was let in last has lost its access. */
-  readonly #isRevoked = new WeakMap<Socket, () => boolean>()
+  readonly #servers: RpcServer[] = []
+  /** For each running call: a check that closes its connection if its caller has lost its access. */
+  readonly #revocationChecks = new Map<RequestHead, () => void>()
 
   constructor({ api, access, content, failover: cluster, uploads, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
     const clock = systemClock
@@ -193,41 +189,41 @@ class IpfsProxy implements OpenServer {
   async start(): Promise<void> {
     await this.#startFailover(this.#cluster)
     for (const address of this.#settings.listen) {
-      // With `allowHalfOpen`, a client that has closed its sending side still gets its answer.
-      const server = createServer({ allowHalfOpen: true, noDelay: true }, client => this.#accept(client))
-      this.#servers.push(server)
+      const { server } = this.#newServer((exchange, socket) => this.#serveClient(exchange, socket))
       this.addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress', this.#settings.listen))
     }
     this.#tasks.spawn(systemClock, this.#unreplicated.worker, this.#runner.gate.worker)
-    const checkForStalls = (): void => {
-      for (const connection of this.#connections) connection.checkForStall()
+    // A call such as `log/tail` or an upload can last for ever.
+    const endRevoked = (): void => {
+      for (const check of this.#revocationChecks.values()) check()
     }
-    this.#tasks.spawn(systemClock, { name: 'watch for stalled reads', intervalMs: stallCheckMs, work: checkForStalls })
+    this.#subscriptions.use(setInterval(endRevoked, revocationCheckMs).unref())
+  }
+
+  #newServer(serve: ConstructorParameters<typeof RpcServer>[0]): RpcServer {
+    const server = new RpcServer(serve, this.#log)
+    this.#servers.push(server)
+    return server
   }
 
   async #startFailover(cluster: FailoverApi): Promise<void> {
     await this.#profile.load()
     this.#tasks.spawn(systemClock, this.#profile.worker)
-    const isBusy = (): boolean => this.#connections.values().some(({ isIdle }) => !isIdle)
+    const isBusy = (): boolean => this.#servers.some(server => server.isBusy)
     const watched = { cluster, upstream: this.#upstream, isBusy, onBack: () => this.#profile.wakeup.wake() }
     this.#tasks.spawn(systemClock, outageWorker(watched))
-    const giveUp = (outage: ClusterError) => {
-      for (const connection of this.#connections) connection.giveUpOnKubo(outage)
-    }
-    this.#subscriptions.use(this.#upstream.onOutage(giveUp))
-    this.#subscriptions.use(cluster.serve(stream => this.#acceptMember(stream)))
+    const forMembers = this.#newServer(exchange => this.#decideForMember(exchange.head)(exchange))
+    this.#subscriptions.use(cluster.serve(stream => forMembers.accept(stream)))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#subscriptions.dispose()
-    const closed = this.#servers.filter(({ listening }) => listening).map(server => new Promise(resolve => server.close(resolve)))
-    // No server waits for the connections of members.
-    for (const connection of this.#connections) closed.push(connection.closed())
+    const closed = this.#servers.map(server => server.close())
     const closeIdle = () => {
-      for (const connection of this.#connections) connection.closeWhenIdle()
+      for (const server of this.#servers) server.closeIdle()
     }
     const destroyAll = () => {
-      for (const connection of this.#connections) connection.destroy()
+      for (const server of this.#servers) server.destroyAll()
     }
     await drain(closed, { closeIdle, destroyAll }, this.#settings.closeTimeoutMs)
     // After the connections: the calls on them use the signal of these tasks.
@@ -236,76 +232,41 @@ class IpfsProxy implements OpenServer {
     this.#upstream[Symbol.dispose]()
   }
 
-  #accept(client: Socket): void {
-    const ports: Ports = { proxy: client.localPort ?? null, kubo: this.#upstream.port }
-    const decide = (head: RequestHead) => this.#admit(head, client, ports, () => this.#decide(head, client, { ports }))
-    const retry = (head: RequestHead, error: Error) => {
-      // A read that was stopped for lack of space would fill the next member too.
-      if (isFault(error, 'refused')) return undefined
-      // The request was admitted before it went to Kubo.
-      const decision = relayableCall(head) && this.#decide(head, client, { ports, outage: this.#upstream.unreachable(error) })
-      return decision?.kind === 'serve' ? decision.serve : undefined
+  async #serveClient(exchange: Exchange, socket: Socket): Promise<void> {
+    const { head } = exchange
+    const ports: Ports = { proxy: socket.localPort ?? null, kubo: this.#upstream.port }
+    try {
+      const serve = (await this.#refusalOfStranger(head, socket, ports)) ?? this.#decide(head, socket, ports)
+      await serve(exchange)
+    } finally {
+      this.#revocationChecks.delete(head)
     }
-    this.#open({ client, decide, retry })
-  }
-
-  #acceptMember(stream: Duplex): void {
-    // A connection needs only these parts of a socket. The member closes the stream when it has the response.
-    const client = Object.assign(stream, { bytesWritten: 0, setNoDelay: () => stream, destroySoon: () => {} }) as Socket
-    this.#open({ client, decide: head => this.#decideForMember(head) })
-  }
-
-  #open({ client, decide, retry }: Pick<ConnectionParts, 'client' | 'decide' | 'retry'>): void {
-    const connection = new Connection({
-      client,
-      decide,
-      retry,
-      connect: onread => this.#upstream.connect(onread),
-      unreachable: (response, error) => sendFailure(response, this.#upstream.unreachable(error)),
-      onFailedCall: (head, isStalled) => this.#onFailedCall(head, isStalled),
-      onFailure: error => this.#log.error({ err: error, reason: messageOf(error) }, 'kubo call failed')
-    })
-    this.#connections.add(connection)
-    // A call such as `log/tail` or an upload can last for ever.
-    const check = setInterval(() => {
-      if (!connection.isIdle && this.#isRevoked.get(client)?.()) connection.destroy()
-    }, revocationCheckMs).unref()
-    client.once('close', () => {
-      clearInterval(check)
-      this.#connections.delete(connection)
-    })
-  }
-
-  /** A call that has passed to Kubo has failed, or has stalled. */
-  #onFailedCall(head: string, isStalled: boolean): void {
-    const [, target = ''] = head.split(' ', 2)
-    if (isStalled && storesContent(target)) this.#cluster.checkDisk()
-    if (!readsByPath(requestPathOf(target))) return
-    for (const path of readQuery(splitTarget(target).query).get('arg') ?? []) this.#content.reportFailedRead(this.#content.self, path)
   }
 
   /**
    * Keeps other machines and the pages of other origins out, unless they have to log in or Kubo names their origin. Only Kubo knows whether it
    * checks that, and it may have restarted with other settings, so it is asked.
+   * @returns `undefined` if the request may go on
    */
-  #admit({ method, target, headers }: RequestHead, socket: Socket, ports: Ports, decide: () => Decision): Decision {
+  async #refusalOfStranger({ method, target, headers }: RequestHead, socket: Socket, ports: Ports): Promise<Serve | undefined> {
     const authorization = headerOf(headers, 'authorization')
-    // In these cases `decide` checks a login.
-    if (this.#secrets.isOn || this.#isTokenRequired || tokenIn(authorization) !== undefined) return decide()
+    // In these cases `#decide` checks a login.
+    if (this.#secrets.isOn || this.#isTokenRequired || tokenIn(authorization) !== undefined) return undefined
     const isTrusted = this.#trusted.has(socket, valuesOf(headers, 'x-forwarded-for'))
     // Kubo runs commands only for a POST, to which every browser adds the origin.
     const isPage = method === 'POST' && headerOf(headers, 'origin') !== undefined && isForeign(headers, ports)
-    if (isTrusted && !isPage) return decide()
+    if (isTrusted && !isPage) return undefined
     // Kubo checks secrets only for its commands, and not for paths such as /debug. A preflight never has one.
-    if (method === 'OPTIONS' && isOfApi(target)) return decide()
+    if (method === 'OPTIONS' && isOfApi(target)) return undefined
     if (!isTrusted && (authorization === undefined || !isOfApi(target))) return refuse(403, loginNeeded)
-    const askKubo = async (signal: AbortSignal): Promise<FinalDecision> => {
+    try {
       const { isKuboUp, refusal } = await this.#runner.gate.checkStranger({ isPage: isTrusted }, ports)
       if (refusal && !isKuboUp) return serve(({ response }) => response.send(refusal.status, refusal.headers, refusal.body))
-      if (refusal?.status === 401 || refusal?.status === 403) return finalDecision(decide(), signal)
+      if (refusal?.status === 401 || refusal?.status === 403) return undefined
       return isTrusted ? this.#refusePage(pageNotNamed) : refuse(403, loginNeeded)
+    } catch (error) {
+      return serve(({ response }) => sendFailure(response, error))
     }
-    return { kind: 'look up', decide: signal => askKubo(signal).catch(error => serve(({ response }) => sendFailure(response, error))) }
   }
 
   get #isTokenRequired(): boolean {
@@ -313,31 +274,30 @@ class IpfsProxy implements OpenServer {
   }
 
   /** Browsers do not show such an answer to the page, so the reason is logged. */
-  #refusePage(reason: string): FinalDecision {
+  #refusePage(reason: string): Serve {
     this.#refusedPages.warn({ reason }, 'a page was refused')
     return refuse(403, reason)
   }
 
-  #decide(head: RequestHead, socket: Socket, { ports, outage }: Pick<Client, 'ports' | 'outage'>): Decision {
+  #decide(head: RequestHead, socket: Socket, ports: Ports): Serve {
     const address = socket.remoteAddress ?? ''
     const path = requestPathOf(head.target)
-    // The path only: the query may hold secrets.
-    this.#log.debug({ method: head.method, path }, 'kubo call')
     const refusal = this.#hostRefusal(head)
     if (refusal !== undefined) return this.#refusePage(refusal)
     const caller = this.#callerOf(head, address)
     if (caller instanceof ClusterError) return this.#denyToken(caller)
     const denial = caller === undefined ? this.#checkSecret(head, path) : undefined
     if (denial !== undefined) return denial
-    this.#isRevoked.set(socket, caller?.isRevoked ?? (() => this.#isTokenRequired && !this.#secrets.isOn))
-    const client = { path, ports, caller, address, outage }
+    const isRevoked = caller?.isRevoked ?? (() => this.#isTokenRequired && !this.#secrets.isOn)
+    this.#revocationChecks.set(head, () => isRevoked() && socket.destroy())
+    const client = { path, ports, caller, address }
     // A token may use these commands for names of the cluster, although it may not pass them to Kubo.
     const named = path === undefined ? undefined : this.#nameCall(head, path, caller)
     if (named !== undefined) return this.#run(named, client)
     return (caller && this.#checkToken(caller, head, path)) ?? this.#route(head, client)
   }
 
-  #decideForMember(head: RequestHead): Decision {
+  #decideForMember(head: RequestHead): Serve {
     const path = requestPathOf(head.target)
     const relay = relayOf(head)
     if (relay === undefined) return refuse(403, 'this peer does not take such a call from another member')
@@ -354,7 +314,7 @@ class IpfsProxy implements OpenServer {
     return token === undefined ? undefined : this.#tokens.holder(token, address, 'proxy')
   }
 
-  #checkToken(caller: Caller, head: RequestHead, path: string | undefined): Decision | undefined {
+  #checkToken(caller: Caller, head: RequestHead, path: string | undefined): Serve | undefined {
     const refusal = tokenRefusal(caller, head, path, this.#profile.version)
     return refusal === undefined ? undefined : refuse(403, refusal)
   }
@@ -366,64 +326,61 @@ class IpfsProxy implements OpenServer {
   /** @returns the call if it is about names or keys, and the cluster answers it */
   #nameCall(head: RequestHead, path: string, caller: Caller | undefined): CommandCall | undefined {
     const found = readNameCall(head.target, path)
-    if (found === undefined || head.method !== 'POST' || head.hasUnknownExpectation || !this.#isForCluster(found, head)) return undefined
+    if (found === undefined || head.method !== 'POST' || !this.#isForCluster(found, head)) return undefined
     const { command, call } = found
     if (caller === undefined || caller.may === 'administer') return command.isOwn(call, this.#names) ? found : undefined
     const mayPass = Object.hasOwn(readable, call.name)
     return allows(caller.may, command.right) && (!mayPass || command.isOwn(call, this.#names)) ? found : undefined
   }
 
-  #run(found: CommandCall, client: Client): Decision {
+  #run(found: CommandCall, client: Client): Serve {
     const { ports, caller, address, relay } = client
     const runner = this.#runnerFor(client)
     const author = caller?.author ?? { name: '', address, port: 'proxy' }
     const failover = relay ? undefined : this.#failover
-    if (relay?.layout === undefined)
-      return { kind: 'serve', serve: exchange => runner.run(exchange, found, ports, { caller, author, failover }) }
-    const runIfSameCids = async (exchange: Exchange): Promise<void> => {
+    if (relay?.layout === undefined) return exchange => runner.run(exchange, found, ports, { caller, author, failover })
+    return async exchange => {
       const own = await readImportSettings(this.#upstream, exchange.signal).catch(error => sendFailure(exchange.response, error))
       if (own === undefined) return
       const condition = layoutCondition(relay, own)
       if (condition === undefined) sendText(exchange.response, otherLayoutStatus, 'this Kubo has other Import settings\n')
       else await runner.run(exchange, found, ports, { caller, author, ...condition })
     }
-    return { kind: 'serve', serve: runIfSameCids }
   }
 
   /** For a request that would pass to Kubo. @returns `undefined` if Kubo should be tried */
-  #withoutKubo(head: RequestHead, client: Client): FinalDecision | undefined {
+  #withoutKubo(head: RequestHead, client: Client): Serve | undefined {
     const { state } = this.#upstream
-    if (client.outage === undefined && state !== 'unresponsive') {
-      // A stopped Kubo may be back. But a body that has been passed on cannot be sent to a member any more.
-      if (state === 'up' || !hasBody(head) || relayableCall(head) === undefined) return undefined
-    }
-    const { ports, caller, relay, outage = this.#upstream.outage } = client
-    const failover = relay ? undefined : this.#failover
-    if (failover === undefined) return serve(({ response }) => sendFailure(response, outage))
-    const failOver = async (original: Exchange): Promise<void> => {
-      using exchange = new ReplayableExchange(original)
-      await failover.serve(exchange, { gate: this.#runnerFor(client).gate, ports, hasToken: caller !== undefined }, outage)
-    }
-    return { kind: 'serve', serve: failOver }
+    // A stopped Kubo may be back. But a body that has been passed on cannot be sent to a member any more.
+    const isWorthTrying = state === 'up' || (state === 'stopped' && (!hasBody(head) || relayableCall(head) === undefined))
+    return isWorthTrying ? undefined : exchange => this.#failOver(exchange, client, this.#upstream.outage)
+  }
+
+  /** Has another member answer, unless the call has come from one. */
+  async #failOver(original: Exchange, client: Client, outage: ClusterError): Promise<void> {
+    const { ports, caller, relay } = client
+    if (relay !== undefined) return sendFailure(original.response, outage)
+    using exchange = new ReplayableExchange(original)
+    await this.#failover.serve(exchange, { gate: this.#runnerFor(client).gate, ports, hasToken: caller !== undefined }, outage)
   }
 
   /** @returns the refusal for a client without a token; `undefined` if it may call */
-  #checkSecret(head: RequestHead, path: string | undefined): Decision | undefined {
+  #checkSecret(head: RequestHead, path: string | undefined): Serve | undefined {
     if ((this.#isTokenRequired && !this.#secrets.isOn) || !this.#secrets.allows(path, head.headers)) return this.#deny(head, path)
     if (this.#isSecretMissing(head)) this.#missingSecrets.warn({ reason: secretMissing }, 'a client showed no secret')
     return undefined
   }
 
   /** Decides whether the cluster or Kubo answers an authorized request. */
-  #route(head: RequestHead, client: Client): Decision {
+  #route(head: RequestHead, client: Client): Serve {
     const { path, ports, caller } = client
     const runner = this.#runnerFor(client)
     // Kubo refuses such a request, whatever its command is.
-    if (head.method !== 'POST' || head.hasUnknownExpectation) return this.#withoutKubo(head, client) ?? runner.pass(head, ports)
+    if (head.method !== 'POST') return exchange => this.#pass(exchange, head, client, [])
     const found = readCall(head.target)
     if (found !== undefined && this.#isForCluster(found, head)) return this.#run(found, client)
     const unreadable = unreadableCall(head.target, head.headers)
-    if (unreadable !== undefined) return { kind: 'serve', serve: exchange => runner.refuse(exchange, unreadable, ports) }
+    if (unreadable !== undefined) return exchange => runner.refuse(exchange, unreadable, ports)
     if (caller !== undefined && caller.may !== 'administer') {
       // Kubo would show or change its own pins, which belong to all clients.
       const isOfPins = found !== undefined || (path !== undefined && (commandIn(path)?.command.arguments ?? 'files') !== 'files')
@@ -438,43 +395,69 @@ class IpfsProxy implements OpenServer {
     if (proxiedAdd) return this.#run(proxiedAdd, client)
     const refusal = hasBody(head) && storesContent(head.target) ? this.#uploads.refusal() : undefined
     if (refusal) return serve(({ response }) => sendFailure(response, refusal))
-    const withoutKubo = this.#withoutKubo(head, client)
-    if (withoutKubo) return withoutKubo
-    return this.#unreplicatedCommand(path) ?? this.#withLease(head, client) ?? this.#passOrRelay(head, client)
+    return this.#withoutKubo(head, client) ?? this.#unreplicatedCommand(path) ?? (exchange => this.#passWithLease(exchange, client))
   }
 
-  /** @returns `undefined` if the call leaves nothing in Kubo that a garbage collection must keep */
-  #withLease(head: RequestHead, client: Client): Decision | undefined {
+  /** A call gets a lease if it may leave something in Kubo that a garbage collection must keep. */
+  #passWithLease(exchange: Exchange, client: Client): Promise<void> {
+    const { head } = exchange
     const { path = '', ports, caller } = client
+    const serve = (listener?: PassListener) => this.#passOrRelay(exchange, client, listener)
     const storing = storingOf(head.target, path)
-    if (storing === undefined) return undefined
+    if (storing === undefined) return serve()
     const isAuthorized = async (command: string) =>
       (await this.#runnerFor(client).gate.check(command, head.headers, ports)).refusal === null
-    const decide = () => this.#withoutKubo(head, client) ?? this.#passOrRelay(head, client)
-    return leasedCall(this.#uploads, { head, path, storing, prefix: caller?.prefix, upstream: this.#upstream, isAuthorized, decide })
+    return serveLeased(this.#uploads, { exchange, path, storing, prefix: caller?.prefix, upstream: this.#upstream, isAuthorized, serve })
   }
 
-  #passOrRelay(sent: RequestHead, client: Client): Decision {
+  async #passOrRelay(exchange: Exchange, client: Client, listener: PassListener = {}): Promise<void> {
     const { path, ports, address, caller, relay } = client
-    const runner = this.#runnerFor(client)
-    const head = readsByPath(path) ? this.#names.withPaths(sent) : sent
+    const head = readsByPath(path) ? this.#names.withPaths(exchange.head) : exchange.head
     const read = path === undefined ? undefined : contentReadOf(head, path)
-    if (read === undefined) return runner.pass(head, ports)
-    const reader = { runner, ports, address, hasToken: caller !== undefined, isMember: relay !== undefined }
-    const decide = async (signal: AbortSignal): Promise<FinalDecision> => {
-      let decision = await this.#reads.decide(head, read, { ...reader, signal })
-      // A read with a permit may wait for the network, and would keep a slot without using Kubo.
-      if (decision.kind === 'pass' && decision.permit === undefined && downloadCommands.includes(read.command))
-        decision = { ...decision, permit: await this.#downloads.take(caller?.prefix || address, signal) }
-      // An outage may have begun meanwhile.
-      const withoutKubo = decision.kind === 'pass' ? this.#withoutKubo(head, client) : undefined
-      if (decision.kind === 'pass' && withoutKubo) decision.permit?.[Symbol.dispose]()
-      return withoutKubo ?? decision
+    if (read === undefined) return await this.#pass(exchange, head, client, [listener])
+    const reader = {
+      exchange,
+      runner: this.#runnerFor(client),
+      ports,
+      address,
+      hasToken: caller !== undefined,
+      isMember: relay !== undefined
     }
-    return { kind: 'look up', decide }
+    const own = await this.#reads.route(head, read, reader)
+    if (own === undefined) return
+    // A read with a permit may wait for the network, and would keep a slot without using Kubo.
+    const needsSlot = own.permit === undefined && downloadCommands.includes(read.command)
+    using permit = needsSlot ? await this.#downloads.take(caller?.prefix || address, exchange.signal) : own.permit
+    await this.#pass(exchange, own.head, client, [listener, permit ?? {}])
   }
 
-  #denyToken(error: ClusterError): Decision {
+  /** @param head that of the exchange, with the changes of this peer */
+  async #pass(exchange: Exchange, head: RequestHead, client: Client, listeners: readonly PassListener[]): Promise<void> {
+    // An outage may have begun while the call has waited.
+    const withoutKubo = this.#withoutKubo(head, client)
+    if (withoutKubo) return await withoutKubo(exchange)
+    const passed = this.#runnerFor(client).translate(head, client.ports)
+    const options = { ...passed, upstream: this.#upstream, listeners: [...listeners, this.#failureReporter(head, client)] }
+    const outage = await passThrough(exchange, options)
+    if (outage === undefined) return
+    // A read that was stopped for lack of space would fill the next member too.
+    if (hasBody(head) || isFault(outage, 'refused')) sendFailure(exchange.response, outage)
+    else await this.#failOver(exchange, client, outage)
+  }
+
+  /** Has the peer look for the cause if a call that has passed to Kubo fails or stalls. */
+  #failureReporter({ target }: RequestHead, { path }: Client): PassListener {
+    const reportRead = (): void => {
+      const paths = readsByPath(path) ? readQuery(splitTarget(target).query).get('arg') : undefined
+      for (const read of paths ?? []) this.#content.reportFailedRead(this.#content.self, read)
+    }
+    return {
+      onStall: () => (storesContent(target) ? this.#cluster.checkDisk() : reportRead()),
+      onAnswered: outcome => outcome === 'failed' && reportRead()
+    }
+  }
+
+  #denyToken(error: ClusterError): Serve {
     return serve(({ response, address }) => {
       if (error.code !== 'unauthorized') sendFailure(response, error)
       else this.#refusedSecrets.refuse(address, () => sendText(response, 403, `${error.message}\n`), expiredTokenOf(error))
@@ -485,7 +468,7 @@ class IpfsProxy implements OpenServer {
     return hasRequiredArguments(command.arguments, call.args, headers) && !(command.isSum && this.#settings.sums === 'local')
   }
 
-  #deny({ headers }: RequestHead, path: string | undefined): Decision {
+  #deny({ headers }: RequestHead, path: string | undefined): Serve {
     const isWrong = this.#secrets.isWrong(headers)
     return serve(({ response, address }) => {
       const answer = () => sendText(response, 403, this.#secrets.refusal(path, headers))
@@ -508,7 +491,7 @@ class IpfsProxy implements OpenServer {
     return headerOf(headers, 'authorization') === undefined
   }
 
-  #unreplicatedCommand(path: string | undefined): Decision | undefined {
+  #unreplicatedCommand(path: string | undefined): Serve | undefined {
     const command = path === undefined ? undefined : this.#unreplicated.find(path)
     if (command === undefined) return undefined
     this.#metrics?.countUnreplicated(command)
@@ -530,10 +513,10 @@ function storesContent(target: string): boolean {
   return readUpload(target) !== undefined || /^\/api\/v0\/files\/write(\/|$)/.test(requestPathOf(target) ?? '')
 }
 
-function refuse(status: number, message: string): FinalDecision {
+function refuse(status: number, message: string): Serve {
   return serve(({ response }) => sendText(response, status, `${message}\n`))
 }
 
-function serve(act: (exchange: Exchange) => void): FinalDecision {
-  return { kind: 'serve', serve: async exchange => act(exchange) }
+function serve(act: (exchange: Exchange) => void): Serve {
+  return async exchange => act(exchange)
 }

@@ -169,15 +169,6 @@ class KuboStorage implements Disposable {
   readonly #stop = new AbortController()
   readonly #firstPart = new FirstPart()
   readonly #formRoots: FormRoots
-  readonly #sniff = (bytes: Buffer) => {
-    this.#firstPart.read(bytes)
-    if (this.#call.options.command === 'add') this.#formRoots.read(bytes)
-    this.#archives?.read(bytes)
-    this.#lease?.read(bytes)
-    if (this.#meter?.refusal === undefined) this.tap?.read(bytes)
-    this.#diskFull ??= this.#lease?.permit?.count(bytes.length)
-    if (this.#diskFull) this.#stop.abort(this.#diskFull)
-  }
   readonly #onDisconnect = () => this.#stop.abort(this.#call.signal.reason)
   readonly #meter: UploadMeter | undefined
   /** Only for an import. */
@@ -215,7 +206,7 @@ class KuboStorage implements Disposable {
 
   async #begin(): Promise<AsyncGenerator<UploadStep, void, undefined>> {
     const { uploads } = this.#parts
-    const { options, caller, body, type, signal } = this.#call
+    const { options, caller, type, signal } = this.#call
     if (options.pin !== null)
       await uploads.requireHolders({ ...options.pin, caller }, { waitsForCopies: options.wait !== 'committed', signal })
     const stored = { command: options.command, pins: options.pin !== null, boundary: this.#boundary }
@@ -228,19 +219,33 @@ class KuboStorage implements Disposable {
     }
     signal.throwIfAborted()
     signal.addEventListener('abort', this.#onDisconnect, { once: true })
-    body.on('data', this.#sniff)
     const ends = AbortSignal.any([this.#stop.signal, this.#parts.closing])
     void detectHungKubo(this.#parts.kubo, { timeoutMs: this.#parts.pinTimeoutMs, signal: ends }).then(
       error => this.#stop.abort(error),
       () => {} // the upload has ended
     )
-    const meter = this.#meter
-    const admits = meter && ((bytes: Buffer): boolean => meter.read(bytes))
-    const uploaded = this.#parts.kubo.upload(options.command, body, { query: options.kubo, type, signal: ends, admits })
+    const uploaded = this.#parts.kubo.upload(options.command, this.#inspectedBody(), { query: options.kubo, type, signal: ends })
     uploaded.catch(error => lease.permit?.onKuboError?.(messageOf(error)))
     this.#kubo = await uploaded
     const values = reportedTo(lease, this.#kubo.values)
     return options.command === 'add' ? fileLines(values, this.#formRoots, this.#firstPart) : this.#archiveLines(values, ends)
+  }
+
+  /** The client's body, which each part that follows the upload sees on its way. If it throws, Kubo fails instead of storing the rest. */
+  async *#inspectedBody(): AsyncGenerator<Buffer, void, undefined> {
+    // Destroying a request would close its connection before the response.
+    for await (const bytes of this.#call.body.iterator({ destroyOnReturn: false })) {
+      this.#stop.signal.throwIfAborted()
+      this.#firstPart.read(bytes)
+      if (this.#meter?.read(bytes) === false) throw this.#meter.refusal
+      this.#diskFull ??= this.#lease?.permit?.count(bytes.length)
+      if (this.#diskFull) return this.#stop.abort(this.#diskFull)
+      if (this.#call.options.command === 'add') this.#formRoots.read(bytes)
+      this.#archives?.read(bytes)
+      this.#lease?.read(bytes)
+      this.tap?.read(bytes)
+      yield bytes
+    }
   }
 
   /** Reads the lines of `dag/import`. They name no roots, which are read from the archives. */
@@ -282,7 +287,6 @@ class KuboStorage implements Disposable {
   [Symbol.dispose](): void {
     this.#stop.abort(new Error('the upload has ended'))
     this.#call.signal.removeEventListener('abort', this.#onDisconnect)
-    this.#call.body.off('data', this.#sniff)
     this.#kubo?.[Symbol.dispose]()
     this.#lease?.[Symbol.dispose]()
     this.#unpinned?.[Symbol.dispose]()

@@ -3,7 +3,6 @@
  * is not available over HTTP.
  */
 import type { Duplex } from 'node:stream'
-import type { OnBytes } from '../runtime/chunks.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Cid, PeerId } from '../types.ts'
 import type { GatewayConfig, OwnName, Resolution } from './gateway-hosts.ts'
@@ -71,11 +70,10 @@ export interface ContentApi extends ReadAdmission {
    * Opens a connection to the gateway of another member's Kubo. It carries plain HTTP/1.1, and the caller closes it. If it breaks, it
    * emits `error`, not `end`.
    *
-   * @param options.onBytes gets the received bytes without a copy. `pause` and `resume` still control their flow
    * @throws ClusterError `peer_unreachable` if the member cannot be dialled, is still starting, or the gateway of its Kubo
    *   does not answer. The message is for operators: it names addresses
    */
-  connect(holder: PeerId, options?: { readonly onBytes?: OnBytes | undefined } & Abortable): Promise<Duplex>
+  connect(holder: PeerId, options?: Abortable): Promise<Duplex>
 }
 
 export type Location =

@@ -1,9 +1,8 @@
 /** Connects to Kubo's gateway, and checks that it is at the configured address. */
 import { once } from 'node:events'
-import { get, type RequestOptions } from 'node:http'
-import { get as getSecurely } from 'node:https'
 import { connect, isIP, type Socket } from 'node:net'
 import { ClusterError, messageOf } from '../errors.ts'
+import { requestOnce } from '../request-once.ts'
 import { type OnBytes, readsInto } from '../runtime/chunks.ts'
 import { type Abortable, AbortScope } from '../runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../text/address.ts'
@@ -16,9 +15,13 @@ export const probeMs = 3_000
 const connectMs = 5_000
 
 /** @param address a multiaddress @throws the error of the socket, or a `TimeoutError` */
-export async function connectToGateway(address: string, { onBytes, signal }: { readonly onBytes: OnBytes } & Abortable): Promise<Socket> {
+export async function connectToGateway(address: string, { onBytes, signal }: { readonly onBytes?: OnBytes } & Abortable): Promise<Socket> {
   const target = socketAddressOf(address)
-  const options = { ...target, onread: readsInto(onBytes), ...('host' in target && !isIP(target.host) && { servername: target.host }) }
+  const options = {
+    ...target,
+    ...(onBytes && { onread: readsInto(onBytes) }),
+    ...('host' in target && !isIP(target.host) && { servername: target.host })
+  }
   using limit = new AbortScope([signal], { ms: connectMs })
   const socket = target.tls ? process.getBuiltinModule('node:tls').connect(options) : connect(options)
   socket.on('error', () => {})
@@ -39,31 +42,17 @@ export async function connectToGateway(address: string, { onBytes, signal }: { r
  */
 export async function findGateway(address: string, { signal }: Abortable = {}): Promise<void> {
   const socket = socketAddressOf(address)
-  const where = 'path' in socket ? { socketPath: socket.path } : { host: socket.host, port: socket.port }
-  const protocol = socket.tls ? 'https:' : 'http:'
+  using limit = new AbortScope([signal], { ms: probeMs, reason: () => new Error(`no answer in ${probeMs / 1_000} s`) })
   // Kubo looks up a host name as a DNSLink first, which can take longer than the probe may. With TLS, the name selects the certificate.
-  const headers = socket.tls ? {} : { host: '127.0.0.1' }
-  const { status, location } = await probeGateway({ ...where, protocol, headers, agent: false }, { signal }).catch(error => {
+  const host = socket.tls ? {} : { host: '127.0.0.1' }
+  const { status, headers } = await requestOnce(socket, { path: probePath, headers: host, signal: limit.signal }).catch(error => {
     signal?.throwIfAborted()
     const reason = messageOf(error)
     throw new ClusterError({ code: 'kubo_unreachable' }, `no gateway of Kubo answers at ${urlOf(socket)}: ${reason}`, { cause: error })
   })
   // Under a name such as "localhost", a gateway redirects to a subdomain for each CID.
-  if (status !== 200 && !location.includes(`//${emptyCid}.ipfs.`))
+  if (status !== 200 && !headers.location?.includes(`//${emptyCid}.ipfs.`))
     throw new ClusterError({ code: 'kubo_unreachable' }, `what answers at ${urlOf(socket)} is no gateway of Kubo: it says status ${status}`)
-}
-
-/** @returns the head of the response to the same request @throws if there is none within 3 s */
-async function probeGateway(where: RequestOptions, { signal }: Abortable = {}): Promise<{ status: number; location: string }> {
-  using limit = new AbortScope([signal], { ms: probeMs })
-  return await new Promise((resolve, reject) => {
-    limit.signal.addEventListener('abort', () => reject(new Error(`no answer in ${probeMs / 1_000} s`)))
-    const ask = where.protocol === 'https:' ? getSecurely : get
-    ask({ ...where, path: probePath, signal: limit.signal }, answer => {
-      const { statusCode: status = 0, headers } = answer.destroy()
-      resolve({ status, location: headers.location ?? '' })
-    }).on('error', reject)
-  })
 }
 
 /** For people: how to correct the address. */

@@ -21,11 +21,8 @@ const spareBlocks: Buffer[] = []
 const lent = new WeakMap<ArrayBufferLike, Buffer>()
 let readBuffer: Buffer | undefined
 
-/**
- * Takes what a connection has received, in place of `data` events. `bytes` are valid only during the call.
- * @param isMoreComing the next bytes have been sent already, so these need not be passed on alone
- */
-export type OnBytes = (bytes: Buffer, isMoreComing: boolean) => void
+/** Takes what a connection has received, in place of `data` events. `bytes` are valid only during the call. */
+export type OnBytes = (bytes: Buffer) => void
 
 /** The option `onread` of a socket. */
 export function readsInto(onBytes: OnBytes): OnReadOpts {
@@ -34,7 +31,7 @@ export function readsInto(onBytes: OnBytes): OnReadOpts {
   return {
     buffer,
     callback(length) {
-      onBytes(buffer.subarray(0, length), false)
+      onBytes(buffer.subarray(0, length))
       return true
     }
   }

@@ -4,6 +4,12 @@ declare module 'undici/lib/dispatcher/agent.js' {
   export = Agent
 }
 
+declare module 'undici/lib/dispatcher/client.js' {
+  import { Client } from 'undici'
+
+  export = Client
+}
+
 declare module 'undici/lib/api/api-request.js' {
   import type { Dispatcher } from 'undici'
 

@@ -5,7 +5,7 @@ import { withoutLogin } from '../secret.ts'
 import { parseMultiaddr } from './codec.ts'
 
 /** A TCP endpoint or the path of a Unix socket. `tls` is true if the multiaddress asks for it. */
-type SocketAddress =
+export type SocketAddress =
   { readonly host: string; readonly port: number; readonly tls: boolean } | { readonly path: string; readonly tls: boolean }
 
 /**

@@ -12,11 +12,7 @@ import { forKubo } from '../../proxy/kubo/access/origins.ts'
 import { ProxySecrets } from '../../proxy/kubo/access/proxy-secrets.ts'
 import { argumentsOfBody, formOf } from '../../proxy/kubo/commands/arguments.ts'
 import { readCall } from '../../proxy/kubo/commands/read-call.ts'
-import { Body } from '../../proxy/kubo/http/body.ts'
-import type { BodyConsumer, Exchange } from '../../proxy/kubo/http/connection.ts'
-import { changedHead, readHead } from '../../proxy/kubo/http/head.ts'
-import { ResponseParser } from '../../proxy/kubo/http/response-parser.ts'
-import { changedQuery } from '../../proxy/kubo/http/target.ts'
+import { changedQuery, withoutAuthority } from '../../proxy/kubo/http/target.ts'
 import { statusOptions } from '../../proxy/options/filters.ts'
 import { readOptions } from '../../proxy/options/read-options.ts'
 import { pinTypeFilter } from '../../src/api/json/options.ts'
@@ -40,11 +36,8 @@ const names = new HostNames([])
 const auth = new Authentication({ ann: 'a' })
 
 type Reader = (text: string) => unknown
-const head = (line: string, field: string) => `POST /api/v0/${line} HTTP/1.1\r\nHost: x\r\nA: ${field}\r\n\r\n`
 const kuboReaders: Readonly<Record<string, Reader>> = {
-  'a request line': text => readHead(head(text, '')),
-  'a request header': text => readHead(head('id', text)),
-  'a request header that is changed': text => changedHead(head('id', text), (_name, value) => `${value}a`),
+  'a target': withoutAuthority,
   'a path': text => readCall(`/api/v0/pin/add/${text}`),
   'a query': text => readCall(`/api/v0/pin/add?${text}`),
   'a time limit': text => readCall(`/api/v0/pin/ls?timeout=${text}`),
@@ -58,7 +51,6 @@ const kuboReaders: Readonly<Record<string, Reader>> = {
     const nearly = `\r\n--${boundary.slice(0, -1)}?`.repeat(12)
     return argumentsOfBody(requestOf(`--${boundary}\r\n\r\n\r\n${nearly}${text}`), boundary)
   },
-  'chunks of a body': text => new Body({ kind: 'chunked' }).read(Buffer.from(text), 0),
   'a secret': text => access.allows('/', ['Authorization', text]),
   'a host name': text => names.refusal({ host: text, referer: '' })
 }
@@ -109,18 +101,6 @@ for (const [port, readers] of [
   }
 }
 
-test('9095: calls sent one behind the other take time by their number, however many wait for an answer', async () => {
-  const answer = Buffer.from('HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n')
-  const ask = (count: number) => {
-    const answers = new ResponseParser({})
-    for (let asked = 0; asked < count; asked++) answers.sent({ method: 'POST' })
-    for (let asked = 0; asked < count; asked++) answers.read(answer)
-    assert.ok(answers.isIdle)
-  }
-  const excess = await excessOf(ask, { small: 1 << 11, factor, enough: excessMax })
-  assert.ok(excess < excessMax, `${excess.toFixed(1)} times the time`)
-})
-
 /** Digits, blanks, signs that mean something somewhere, and some of each together. */
 function* pieces(count: number): Generator<string, void, undefined> {
   const signs = [' ', '\t', ';', '=', '%41', '%', '&', 'a', '1', '"', '-', ',', ':', '/', '.', '2s', '\r\n ', 'é', '[', '@']
@@ -133,15 +113,12 @@ function* pieces(count: number): Generator<string, void, undefined> {
   for (let made = 3; made < count; made++) yield made % 2 === 0 ? next() : next() + next() + next()
 }
 
-function requestOf(body: string): Exchange {
-  const exchange = {
-    head: { expectsContinue: false },
-    consumeBody({ content, end }: BodyConsumer) {
-      content?.(Buffer.from(body, 'latin1'))
-      end(true)
+function requestOf(body: string) {
+  return {
+    async *body() {
+      yield Buffer.from(body, 'latin1')
     }
   }
-  return exchange as unknown as Exchange
 }
 
 async function* bytesOf(text: string): AsyncGenerator<Uint8Array, void, undefined> {

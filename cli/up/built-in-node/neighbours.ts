@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CID } from 'multiformats/cid'
+import { requestOnce } from '../../../src/request-once.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { isBlockOf } from './hashes.ts'
 import { RpcError } from './rpc-error.ts'
@@ -60,21 +61,18 @@ export class NodeNeighbours {
 const portOf = (address: string) => address.split('/')[4] ?? ''
 
 async function idAt(port: string): Promise<string | undefined> {
-  const answer = await call(port, 'id')
-  return ((await answer?.json().catch(() => undefined)) as { ID?: string } | undefined)?.ID
+  const body = await call(port, 'id')
+  return body && /"ID":"(\w+)"/.exec(body.toString())?.[1]
 }
 
 async function blockAt(port: string, cid: CID): Promise<Uint8Array | undefined> {
-  const answer = await call(port, `block/get?arg=${cid}&offline=true`)
-  const bytes = await answer?.bytes().catch(() => undefined)
+  const bytes = await call(port, `block/get?arg=${cid}&offline=true`)
   return bytes && isBlockOf(cid, bytes) ? bytes : undefined
 }
 
-/** `undefined` if the node refuses or does not answer. */
-async function call(port: string, path: string): Promise<Response | undefined> {
-  const url = `http://127.0.0.1:${port}/api/v0/${path}`
-  const answer = await fetch(url, { method: 'POST', signal: AbortSignal.timeout(answerMs) }).catch(() => undefined)
-  if (answer?.ok) return answer
-  await answer?.body?.cancel()
-  return undefined
+/** The body of the response. `undefined` if the node refuses or does not answer. */
+async function call(port: string, path: string): Promise<Buffer | undefined> {
+  const request = { method: 'POST', path: `/api/v0/${path}`, signal: AbortSignal.timeout(answerMs) } as const
+  const answer = await requestOnce({ host: '127.0.0.1', port: Number(port), tls: false }, request).catch(() => undefined)
+  return answer?.status === 200 ? answer.body : undefined
 }

@@ -6,6 +6,7 @@ import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CID } from 'multiformats/cid'
 import { cannotStart, messageOf } from '../../../src/errors.ts'
+import { requestOnce } from '../../../src/request-once.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { exists } from '../../folder/peer-folder.ts'
@@ -92,8 +93,8 @@ async function moveOne(layout: PeerLayout, { say, signal }: MigrationOptions): P
 /** Not by kubo-rpc-client, which drops the names "null" and "undefined". A peer recognises its own pins by their names. */
 async function addPin(rpc: number, { cid, mode, name }: NodePin & { readonly cid: string }, { signal }: Abortable): Promise<void> {
   const query = new URLSearchParams({ arg: cid, recursive: String(mode === 'recursive'), ...(name && { name }) })
-  const answer = await fetch(`http://127.0.0.1:${rpc}/api/v0/pin/add?${query}`, { method: 'POST', signal: signal ?? null })
-  const text = await answer.text()
-  // `fetch` does not show the trailer with a late error either.
-  if (!answer.ok || !text.includes(`"${cid}"`)) throw new Error(`Kubo has not pinned ${cid}: ${text.trim() || 'its answer is empty'}`)
+  const request = { method: 'POST', path: `/api/v0/pin/add?${query}`, signal: signal ?? null } as const
+  const { status, body, trailers } = await requestOnce({ host: '127.0.0.1', port: rpc, tls: false }, request)
+  const text = trailers['x-stream-error'] ?? body.toString()
+  if (status !== 200 || !body.includes(`"${cid}"`)) throw new Error(`Kubo has not pinned ${cid}: ${text.trim() || 'its answer is empty'}`)
 }

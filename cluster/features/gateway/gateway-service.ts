@@ -10,7 +10,7 @@ import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
 import { connectToGateway, findGateway } from '../../../src/kubo/gateway.ts'
 import type { OnBytes } from '../../../src/runtime/chunks.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { type Abortable, unlessAborted } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { PacedReader } from '../../../src/runtime/paced-reader.ts'
 import { decodePath } from '../../../src/sites/paths.ts'
@@ -18,7 +18,7 @@ import { kuboHostAndPort } from '../../../src/text/address.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { ReadPermits } from '../../admission/read-permits.ts'
 import type { Kubo } from '../../kubo/kubo.ts'
-import type { Carrier, OpenOptions } from '../../net/carrier.ts'
+import type { Carrier } from '../../net/carrier.ts'
 import type { CarrierStream } from '../../net/carrier-stream.ts'
 
 const service = 'gateway'
@@ -60,7 +60,7 @@ export class GatewayService {
   }
 
   /** See `ContentApi.connect`. */
-  async connect(holder: PeerId, options: OpenOptions = {}): Promise<Duplex> {
+  async connect(holder: PeerId, options: Abortable = {}): Promise<Duplex> {
     try {
       const stream = await this.#parts.carrier.open(holder, service, options)
       // The stream acts like the socket of an HTTP client: when Kubo closes an idle connection, the stream must leave the pool.

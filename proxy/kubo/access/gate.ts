@@ -10,10 +10,9 @@ import { isFromReverseProxy } from '../../../src/kubo/reverse-proxy.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { deadline } from '../../../src/runtime/lifetime.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
-import { headerOf, headerPairs, valuesOf } from '../http/head.ts'
-import type { Header } from '../http/response-writer.ts'
+import { endToEndHeaders, type Header, headerOf, valuesOf } from '../http/head.ts'
 import type { KuboCall, KuboResponse, Upstream } from '../http/upstream.ts'
-import { forKubo, type Ports } from './origins.ts'
+import { forKubo, type Ports, withClientOrigin } from './origins.ts'
 
 interface Access {
   /** `false`: Kubo does not answer, so only commands that do not need it can run. */
@@ -134,7 +133,7 @@ export class Gate {
       const asKuboSees = sent.map((text, at) => (sent[at - 1] === 'Origin' || sent[at - 1] === 'Referer' ? forKubo(text, ports) : text))
       const signal = AbortSignal.timeout(timeoutMs)
       const response = await this.#probe(command, { headers: asKuboSees, omitsOwnSecret: !this.#hasOwnSecrets, signal })
-      const headers = clientHeaders(response.headers, valuesOf(sent, 'origin'), ports)
+      const headers = withClientOrigin(endToEndHeaders(response.headers), valuesOf(sent, 'origin'), ports)
       const refusal = isAllowed(response) ? null : { status: response.status, headers, body: response.body }
       return { isKuboUp: true, refusal, cors: headers.filter(([name]) => isCors(name)) }
     } catch (error) {
@@ -177,16 +176,6 @@ function isAllowed({ status, body }: KuboResponse): boolean {
 
 export function isCors(name: string): boolean {
   return /^(vary|access-control-allow-(origin|credentials))$/i.test(name)
-}
-
-/** Kubo's headers without those about the connection. Translated origins become the client's own again. */
-function clientHeaders(raw: readonly string[], origins: readonly string[], ports: Ports): Header[] {
-  return headerPairs(raw)
-    .filter(([name]) => !/^(connection|content-length|date|keep-alive|transfer-encoding|trailer)$/i.test(name))
-    .map(([name, value]) => {
-      const own = /^access-control-allow-origin$/i.test(name) ? origins.find(origin => forKubo(origin, ports) === value) : undefined
-      return [name, own ?? value]
-    })
 }
 
 const forbidden: Access['refusal'] = {

@@ -1,8 +1,12 @@
-/** Changes the heads of requests on their way to Kubo, and the heads of Kubo's responses on their way back. */
-import { changedHead, headerOf, type RequestHead } from '../http/head.ts'
-import { changedQuery } from '../http/target.ts'
+/** Changes the heads of requests on their way to Kubo, and the headers of Kubo's responses on their way back. */
+import { headerOf, headerPairs, type RequestHead, valuesOf } from '../http/head.ts'
+import type { PassedRequest } from '../http/pass-through.ts'
+import { changedQuery, splitTarget } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
-import { forKubo, isTranslated, type Ports, withClientOrigin } from './origins.ts'
+import { forKubo, type Ports, withClientOrigin } from './origins.ts'
+
+/** The headers that belong to the client's connection. */
+const hopByHop: ReadonlySet<string> = new Set(['connection', 'expect', 'host', 'keep-alive', 'transfer-encoding', 'upgrade'])
 
 export class HeadTranslator {
   readonly #kubo: Pick<Upstream, 'authorization' | 'host'>
@@ -14,34 +18,25 @@ export class HeadTranslator {
     this.#hasOwnSecrets = hasOwnSecrets
   }
 
-  /** @returns `null` if the head can be sent as it is */
-  changedRequest(head: RequestHead, ports: Ports): string | null {
-    const hasOrigin = ['origin', 'referer'].some(name => isTranslated(headerOf(head.headers, name), ports))
-    return hasOrigin || this.#hasOwnSecrets || this.#kubo.host !== null ? this.request(head, ports) : null
-  }
-
-  request({ text }: RequestHead, ports: Ports): string {
-    const changed = changedHead(this.#hasOwnSecrets ? withoutSecret(text) : text, (name, value) => {
-      if (name === 'origin' || name === 'referer') return forKubo(value, ports)
-      if (name === 'authorization' && this.#hasOwnSecrets) return null
-      return name === 'host' && this.#kubo.host !== null ? this.#kubo.host : value
-    })
-    return this.#kubo.authorization === null || !this.#hasOwnSecrets
-      ? changed
-      : changed.replace('\n', () => `\nAuthorization: ${this.#kubo.authorization}\r\n`)
-  }
-
-  /** @returns what changes the response head for this request; `undefined` if it can be sent as it is */
-  response({ headers }: RequestHead, ports: Ports): ((responseHead: string) => string) | undefined {
-    const origin = headerOf(headers, 'origin')
-    return isTranslated(origin, ports) ? responseHead => withClientOrigin(responseHead, origin, ports) : undefined
+  translate({ method, target, headers: given }: RequestHead, ports: Ports): PassedRequest {
+    const { authorization, host } = this.#kubo
+    const headers = ['Host', host ?? headerOf(given, 'host') ?? 'kubo']
+    if (this.#hasOwnSecrets && authorization !== null) headers.push('Authorization', authorization)
+    for (const [name, value] of headerPairs(given)) {
+      const lowerCase = name.toLowerCase()
+      if (hopByHop.has(lowerCase) || (lowerCase === 'authorization' && this.#hasOwnSecrets)) continue
+      headers.push(name, lowerCase === 'origin' || lowerCase === 'referer' ? forKubo(value, ports) : value)
+    }
+    return {
+      head: { method, target: this.#hasOwnSecrets ? withoutSecret(target) : target, headers },
+      toClient: ofKubo => withClientOrigin(ofKubo, valuesOf(given, 'origin'), ports)
+    }
   }
 }
 
 /** `ipfs --api-auth` repeats the secret in the query. It is for the proxy alone, and Kubo would show it in `ipfs diag cmds`. */
-function withoutSecret(head: string): string {
-  return head.replace(/^(\S+ [^\s?]*)\?(\S*)/, (_, before: string, query: string) => {
-    const kept = changedQuery(query, ['api-auth'], [])
-    return kept === '' ? before : `${before}?${kept}`
-  })
+export function withoutSecret(target: string): string {
+  const { path, query } = splitTarget(target)
+  const kept = changedQuery(query, ['api-auth'], [])
+  return kept === '' ? path : `${path}?${kept}`
 }

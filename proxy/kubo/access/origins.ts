@@ -3,6 +3,7 @@
  * proxy has the proxy's port. So requests get Kubo's port, and `Access-Control-Allow-Origin` in responses gets the proxy's back.
  * ipfs-cluster lacks this: https://github.com/ipfs-cluster/ipfs-cluster/issues/379
  */
+import type { Header } from '../http/head.ts'
 
 /** Ports of the proxy's connection and of Kubo's API. `null` for a Unix socket: then nothing is translated. */
 export interface Ports {
@@ -16,15 +17,11 @@ export function forKubo(value: string, { proxy, kubo }: Ports): string {
   return host !== undefined && proxy !== null && kubo !== null && Number(port) === proxy ? `${host}:${kubo}${rest}` : value
 }
 
-/** Whether {@link forKubo} changes the value. */
-export function isTranslated(value: string | undefined, ports: Ports): value is string {
-  return value !== undefined && forKubo(value, ports) !== value
-}
-
-/** Translates the allowed origin in a response head back to the client's `origin`. */
-export function withClientOrigin(answerHead: string, origin: string, ports: Ports): string {
-  const translated = forKubo(origin, ports)
-  return answerHead.replace(/^(access-control-allow-origin:[ \t]*)([^\r\n]*)/gim, (line, name: string, value: string) =>
-    value === translated ? name + origin : line
-  )
+/** Translates the allowed origin in the headers of a response back to the one of `origins` that the client has sent. */
+export function withClientOrigin(headers: readonly Header[], origins: readonly string[], ports: Ports): readonly Header[] {
+  if (origins.length === 0) return headers
+  return headers.map(([name, value]) => {
+    const own = /^access-control-allow-origin$/i.test(name) ? origins.find(origin => forKubo(origin, ports) === value) : undefined
+    return [name, own ?? value]
+  })
 }

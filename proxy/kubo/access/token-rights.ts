@@ -70,7 +70,7 @@ export function tokenRefusal(
 ) {
   if (may === 'administer') return undefined
   const refused = `the token ${author.name} does not allow`
-  if (head.method !== 'POST' || head.hasUnknownExpectation || path === undefined || !isOfApi(head.target)) return `${refused} this request`
+  if (head.method !== 'POST' || path === undefined || !isOfApi(head.target)) return `${refused} this request`
   const name = path.slice('/api/v0/'.length)
   const known = commandIn(path)
   // Such a secret has no prefix and no quota, so it is not for a customer.

@@ -1,7 +1,7 @@
 /** Arguments of commands, in the path, the query and the body: `pipe-list | ipfs pin add` sends them as the lines of a file in a multipart form. */
 import { invalid } from '../../../src/errors.ts'
 import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
-import type { Exchange } from '../http/connection.ts'
+import type { Exchange } from '../http/exchange.ts'
 import { headerOf } from '../http/head.ts'
 
 /** What a command takes. Only `paths` may also come as lines of a body. */
@@ -51,20 +51,13 @@ export function formOf(headers: readonly string[]): { readonly boundary: string 
  * The lines of the first part of the form. An empty line is an empty argument.
  * @throws ClusterError `invalid` if the body is too long or incomplete
  */
-export async function argumentsOfBody(exchange: Exchange, boundary: string): Promise<readonly string[]> {
+export async function argumentsOfBody(exchange: Pick<Exchange, 'body'>, boundary: string): Promise<readonly string[]> {
   // Copies the bytes: a chunk of one byte would keep the 64 KiB of its read in memory.
   const body = new GrowingBytes()
-  const isWhole = await new Promise<boolean>((resolve, reject) => {
-    if (exchange.head.expectsContinue) exchange.response.sendContinue()
-    exchange.consumeBody({
-      content: bytes => {
-        if (body.length + bytes.length <= bodyBytesMax) body.add(bytes)
-        else reject(invalid('too many arguments in one request: the limit is 16 MiB'))
-      },
-      end: resolve
-    })
-  })
-  if (!isWhole) throw invalid('unexpected EOF')
+  for await (const bytes of exchange.body()) {
+    if (body.length + bytes.length > bodyBytesMax) throw invalid('too many arguments in one request: the limit is 16 MiB')
+    body.add(bytes)
+  }
   return linesOfPart(firstPart(body.take(), boundary))
 }
 

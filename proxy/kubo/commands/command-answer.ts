@@ -5,7 +5,8 @@
 import type { Reader } from '../../../src/api/call-options.ts'
 import { retryAfterSeconds } from '../../../src/api/json/fault.ts'
 import { ClusterError, type Fault, isFault, messageOf } from '../../../src/errors.ts'
-import { type Header, headerText, type ResponseWriter } from '../http/response-writer.ts'
+import type { Header } from '../http/head.ts'
+import { headerText, type ResponseWriter } from '../http/response-writer.ts'
 import type { Format } from './call.ts'
 
 interface AnswerSettings {
@@ -62,7 +63,7 @@ export class CommandAnswer {
   async chunk(bytes: Buffer): Promise<void> {
     this.begin()
     this.#flush()
-    if (!this.#response.writeBytes(bytes)) await this.#response.drained()
+    if (!this.#response.write(bytes)) await this.#response.drained()
   }
 
   /** Has no effect after the head has been sent. */
@@ -93,9 +94,7 @@ export class CommandAnswer {
       return
     }
     this.#flush()
-    // HTTP/1.0 has no trailers, so the connection is reset.
-    if (response.isHttp10) response.abort()
-    else response.end([['X-Stream-Error', headerText(message)]])
+    response.end([['X-Stream-Error', headerText(message)]])
   }
 
   /**

@@ -18,9 +18,9 @@ import { ArchiveForm } from '../archives/archive-form.ts'
 import { readLeafFormat } from '../failover/import-settings.ts'
 import type { MemberRelay } from '../failover/member-relay.ts'
 import { ReplayableExchange } from '../failover/replayable-exchange.ts'
-import type { Exchange, Pass } from '../http/connection.ts'
-import { headerOf, type RequestHead } from '../http/head.ts'
-import type { Header } from '../http/response-writer.ts'
+import type { Exchange } from '../http/exchange.ts'
+import { type Header, headerOf, headerPairs, type RequestHead } from '../http/head.ts'
+import type { PassedRequest } from '../http/pass-through.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
 import { addsToMfs } from '../leases/storing-commands.ts'
@@ -93,8 +93,9 @@ export class CommandRunner {
     this.#abandoned = new AbandonedUploads(parts.tasks)
   }
 
-  pass(head: RequestHead, ports: Ports): Pass {
-    return { kind: 'pass', head: this.#heads.changedRequest(head, ports) ?? head.text, rewrite: this.#heads.response(head, ports) }
+  /** The request as Kubo gets it if it passes through. */
+  translate(head: RequestHead, ports: Ports): PassedRequest {
+    return this.#heads.translate(head, ports)
   }
 
   /**
@@ -266,21 +267,20 @@ export class CommandRunner {
       [...own, ...kuboFlags],
       [['encoding', 'json'], ...kuboFlags.map(name => [name, 'true'] as const)]
     )
-    const [, ...given] = this.#heads.request(head, ports).split(/(?<=\n)/)
-    const fields = ['Transfer-Encoding: chunked\r\n', ...given.filter(line => !/^(content-length|transfer-encoding):/i.test(line))]
-    const hasHost = headerOf(head.headers, 'host') !== undefined
+    const { head: forKubo, toClient } = this.#heads.translate(head, ports)
+    // Without a length the body is sent in chunks, so that the proxy decides where and how it ends.
+    const headers = headerPairs(forKubo.headers).filter(([name]) => name.toLowerCase() !== 'content-length')
     using tap = upload === command.upload && typeof form !== 'string' ? this.#tapOf(call, form.boundary, { ...pin, caller }) : undefined
     const permit = lease?.permit
     using limit = new AbortScope([context.signal, permit?.signal, lease?.signal])
-    const fits = (bytes: number): boolean => {
+    const count = (bytes: number): void => {
       const refusal = permit?.count(bytes)
       if (refusal) limit.abort(refusal)
-      return refusal === undefined
     }
     await forwardUpload(upload, {
       ...context,
       signal: limit.signal,
-      fits,
+      count,
       pin,
       tap,
       lease,
@@ -291,9 +291,9 @@ export class CommandRunner {
       pinTimeoutMs: this.#settings.pinTimeoutMs,
       isCustomer: caller !== undefined && caller.prefix !== '',
       exchange,
-      connection: this.#parts.upstream.connectForUpload(),
-      head: `POST ${call.path}?${query} HTTP/1.1\r\n${hasHost ? '' : 'Host: kubo\r\n'}${fields.join('')}`,
-      toClient: this.#heads.response(head, ports) ?? (text => text),
+      request: { method: 'POST', path: `${call.path}?${query}`, headers: headers.flat() },
+      toClient,
+      cors,
       node: this.#parts.upstream,
       abandoned: this.#abandoned
     })

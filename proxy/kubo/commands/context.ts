@@ -1,5 +1,4 @@
 /** What the function of a command gets, and the steps that several commands share. */
-import { Readable } from 'node:stream'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { followOptionsOf, type ReturnLevel } from '../../../src/api/copy-levels.ts'
 import type { LeaseApi } from '../../../src/api/leases.ts'
@@ -94,18 +93,21 @@ export class KuboForClient {
   ): AsyncGenerator<unknown, void, undefined> {
     using call = new AbortScope([signal])
     using _subscription = this.#upstream.onOutage(outage => call.abort(outage))
-    using held = new DisposableStack()
-    const body = held.adopt(Readable.from(argumentForm(args)), form => void form.destroy())
-    body.on('error', error => call.abort(error))
     const type = `multipart/form-data; boundary=${boundary}`
     const options = { query: new URLSearchParams(query), type, headers: this.#headers, signal: call.signal }
-    yield* held.use(await this.#upstream.upload(command, body, options)).values
+    using upload = await this.#upstream.upload(command, argumentForm(args, call), options)
+    yield* upload.values
   }
 }
 
-async function* argumentForm(args: AsyncIterable<Cid>): AsyncGenerator<string, void, undefined> {
+/** @param call is aborted with the error of `args`, which says more than Kubo's error about the form */
+async function* argumentForm(args: AsyncIterable<Cid>, call: AbortScope): AsyncGenerator<string, void, undefined> {
   yield `--${boundary}\r\nContent-Disposition: form-data; name="file"\r\nContent-Type: application/octet-stream\r\n\r\n`
-  for await (const some of batches(args, argumentsPerChunk)) yield `${some.join('\n')}\n`
+  try {
+    for await (const some of batches(args, argumentsPerChunk)) yield `${some.join('\n')}\n`
+  } catch (error) {
+    return call.abort(error)
+  }
   yield `\r\n--${boundary}--\r\n`
 }
 

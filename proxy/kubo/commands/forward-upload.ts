@@ -6,18 +6,18 @@
  * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
 import { type ClusterError, isFault } from '../../../src/errors.ts'
+import type { HttpRequest, ResponseHead } from '../../../src/runtime/http-call.ts'
 import type { PinOptions } from '../../../src/types.ts'
 import { FormRoots } from '../../http/form-roots.ts'
 import { afterBody, reverseProxyOf } from '../../http/reverse-proxy.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
 import type { ArchiveForm } from '../archives/archive-form.ts'
 import { explainPinFailure, importedRoots } from '../archives/missing-block.ts'
-import { brokenChunk, lastChunk } from '../http/body.ts'
-import type { Exchange } from '../http/connection.ts'
-import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
-import { type Header, headerText } from '../http/response-writer.ts'
-import { changedQuery, readQuery } from '../http/target.ts'
-import type { UploadConnection } from '../http/upload-connection.ts'
+import type { Exchange } from '../http/exchange.ts'
+import { endToEndHeaders, type Header } from '../http/head.ts'
+import type { PassedRequest } from '../http/pass-through.ts'
+import { headerText } from '../http/response-writer.ts'
+import { changedQuery, readQuery, splitTarget } from '../http/target.ts'
 import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
 import type { UploadLease } from '../leases/upload-lease.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
@@ -30,25 +30,23 @@ import { KuboRoots } from './kubo-roots.ts'
 import { type AbandonedUploads, UploadAnswer } from './upload-answer.ts'
 import { isLocalOnly, type Upload, type UploadContext, uploadLine } from './uploads.ts'
 
-interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
+interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'>, Pick<PassedRequest, 'toClient'> {
   /** For the pin of each root. */
   readonly pin: PinOptions
   readonly exchange: Exchange
-  /** The upload releases or destroys it. */
-  readonly connection: UploadConnection
-  /** The request head for Kubo. It must announce a chunked body. */
-  readonly head: string
-  /** Translates Kubo's response head for the client. */
-  readonly toClient: (responseHead: string) => string
+  /** For Kubo, without the body. */
+  readonly request: HttpRequest
+  /** For a response that does not come from Kubo. */
+  readonly cors: readonly Header[]
   /** Kubo with the rights of this peer. */
-  readonly node: Pick<Upstream, 'text' | 'unreachable'>
+  readonly node: Pick<Upstream, 'send' | 'text' | 'unreachable'>
   readonly abandoned: AbandonedUploads
   readonly meter: UploadMeter | undefined
   readonly archives: ArchiveForm | undefined
   readonly tap: UploadTap | undefined
   readonly lease: UploadLease | undefined
-  /** Whether the disk has room for further bytes. If not, `signal` has aborted. */
-  readonly fits: (bytes: number) => boolean
+  /** Counts bytes before Kubo gets them. `signal` aborts if the disk has no room for them. */
+  readonly count: (bytes: number) => void
   readonly pinTimeoutMs: number
   /** Whether the caller has a prefix. */
   readonly isCustomer: boolean
@@ -57,8 +55,8 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'> {
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
-  const { connection, exchange, signal, abandoned, archives, lease, tap, node } = parts
-  const sent = sendBody({ ...parts, head: withoutPin(parts.head, upload, parts.call) })
+  const { request, signal, abandoned, archives, lease, tap, node } = parts
+  const sent: SentBody = { form: formRootsOf(parts), isWhole: false }
   const roots = new KuboRoots(parts, { pin: parts.pin, isUnchecked: upload.isUnchecked, mayKeep: mayKeepRoots(upload, parts) })
   const rootOf = upload.rootFinder(sent.form)
   const onLine = (line: string) => {
@@ -84,9 +82,9 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
     isLastRootWhole: () => parts.meter?.refusal === undefined,
     explain: (cid, error) => explainPinFailure(node, { cid, error }, { partsOption: archives && 'pin-roots=false', signal })
   }
-  const { response } = exchange
   const onEnd = { onSucceeded: () => lease?.onStored(), onFailed: (text: string) => lease?.permit?.onKuboError?.(text) }
-  const answer = new UploadAnswer({ connection, response, signal, endBody: sent.cutOff, onLine, ...onEnd })
+  const call = node.send({ ...request, path: withoutPin(request.path, upload, parts.call), body: inspectedBody(parts, sent) })
+  const answer = new UploadAnswer({ call, signal, onLine, ...onEnd })
   try {
     await sendAnswer(upload, context, answer, sent)
   } finally {
@@ -99,8 +97,7 @@ export async function forwardUpload(upload: Upload, parts: ForwardParts): Promis
         if (!answer.hasReachedEnd) roots.discard()
         await roots.settle()
       })
-    } else if (answer.allowsReuse && sent.isWhole) connection.release()
-    else answer[Symbol.dispose]()
+    }
   }
 }
 
@@ -113,60 +110,33 @@ function mayKeepRoots({ isUnchecked, takesArchives }: Upload, { isCustomer, chec
   return !isUnchecked && !takesArchives && !isCustomer && checkEntry === undefined
 }
 
-/** The request head with the pin switched off. Options that Kubo refuses stay, so that the client gets Kubo's error. */
-function withoutPin(head: string, { pinFlag }: Upload, call: Call): string {
-  if (pinFlag === undefined || (isLocalOnly(call) && readQuery(call.query).has(pinFlag))) return head
+/** The target of the request with the pin switched off. Options that Kubo refuses stay, so that the client gets Kubo's error. */
+function withoutPin(target: string, { pinFlag }: Upload, call: Call): string {
+  if (pinFlag === undefined || (isLocalOnly(call) && readQuery(call.query).has(pinFlag))) return target
   const name = Buffer.byteLength(call.text('pin-name') ?? '') > nameBytesMax ? [] : ['pin-name']
-  return head.replace(/(?<=\?)[^ ]*/, query => changedQuery(query, [pinFlag, ...name], [[pinFlag, 'false']]))
+  const { path, query } = splitTarget(target)
+  return `${path}?${changedQuery(query, [pinFlag, ...name], [[pinFlag, 'false']])}`
 }
 
 interface SentBody {
   readonly form: FormRoots
-  readonly isWhole: boolean
-  /** Has Kubo fail instead of storing the rest, unless it has got the whole body. It still names the roots that it has stored. */
-  readonly cutOff: () => void
+  isWhole: boolean
 }
 
-/**
- * Streams the body in chunks of its own, so that it decides where and how the body ends. Once Kubo has closed the connection, the rest is
- * discarded.
- */
-function sendBody({ exchange, call, connection, head, meter, archives, tap, lease, fits }: ForwardParts): SentBody {
-  const upstream = connection.socket
-  let hasEnded = false
-  const send = (...pieces: readonly (string | Buffer)[]): void => {
-    // What is sent in one turn leaves together. Kubo resets a connection on which bytes arrive after its error.
-    upstream.cork()
-    process.nextTick(() => upstream.uncork())
-    for (const piece of pieces) upstream.write(piece, 'latin1')
+/** The client's body, which each part that follows the upload sees on its way. If it throws, Kubo still names the roots that it has stored. */
+async function* inspectedBody(parts: ForwardParts, sent: SentBody): AsyncGenerator<Buffer, void, undefined> {
+  const { exchange, call, signal, meter, archives, tap, lease, count } = parts
+  for await (const bytes of exchange.body()) {
+    count(bytes.length)
+    signal.throwIfAborted()
+    if (meter?.read(bytes) === false) throw meter.refusal
+    archives?.read(bytes)
+    if (call.name === 'add') sent.form.read(bytes)
+    tap?.read(bytes)
+    lease?.read(bytes)
+    yield bytes
   }
-  const end = (isWhole: boolean) => {
-    if (hasEnded) return
-    hasEnded = true
-    if (!upstream.destroyed) send(isWhole ? lastChunk : brokenChunk)
-  }
-  const sent = { form: formRootsOf({ exchange, call }), isWhole: false, cutOff: () => end(false) }
-  send(head)
-  connection.on('drain', () => exchange.resumeBody())
-  connection.on('close', () => exchange.resumeBody())
-  exchange.consumeBody({
-    content: bytes => {
-      if (hasEnded || upstream.destroyed) return
-      if (!fits(bytes.length) || meter?.read(bytes) === false) return sent.cutOff()
-      if (bytes.length === 0) return
-      archives?.read(bytes)
-      if (call.name === 'add') sent.form.read(bytes)
-      send(`${bytes.length.toString(16)}\r\n`, bytes, '\r\n')
-      tap?.read(bytes)
-      lease?.read(bytes)
-    },
-    raw: () => hasEnded || !upstream.writableNeedDrain,
-    end: isWhole => {
-      sent.isWhole = isWhole && !hasEnded
-      end(isWhole)
-    }
-  })
-  return sent
+  sent.isWhole = true
 }
 
 function formRootsOf({ exchange, call }: Pick<ForwardParts, 'exchange' | 'call'>): FormRoots {
@@ -175,22 +145,22 @@ function formRootsOf({ exchange, call }: Pick<ForwardParts, 'exchange' | 'call'>
 }
 
 async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, answer: UploadAnswer, sent: SentBody): Promise<void> {
-  const { exchange, signal, meter } = parts
+  const { exchange, signal, meter, cors } = parts
   const { format } = parts.call
   const brokenOff = () => parts.node.unreachable(answer.error ?? new Error('it closed the connection'))
   const isHandedOver = (error: unknown) => isFault(error, 'kubo_unreachable') && parts.handOver(error)
   const head = await answer.head()
   if (meter?.refusal && head?.status !== 200) {
-    const headers = head === null ? [] : ownHeaders(endToEndHeaders(parts.toClient(head.text)))
+    const headers = head === null ? cors : ownHeaders(parts.toClient(endToEndHeaders(head.headers)))
     return new CommandAnswer(exchange.response, { format, isStream: false, headers }).fail(meter.refusal)
   }
   if (head === null) {
     // After a `timeout` the client is still there, and gets the reason.
     const error = signal.aborted ? signal.reason : brokenOff()
-    if (!isHandedOver(error)) sendFailure(exchange.response, error)
+    if (!isHandedOver(error)) sendFailure(exchange.response, error, cors)
     return
   }
-  const headers = endToEndHeaders(parts.toClient(head.text))
+  const headers = parts.toClient(endToEndHeaders(head.headers))
   if (head.status !== 200) return sendRefusal(parts, answer, head, headers)
   const output = new CommandAnswer(exchange.response, { format, isStream: false, headers: ownHeaders(headers) })
   // The head leaves with the first line or heartbeat, so that a failure before it gets a status.
@@ -201,7 +171,7 @@ async function sendAnswer(upload: Upload, parts: ForwardParts & UploadContext, a
   try {
     for await (const line of lines) await output.write(uploadLine(upload, parts.call, line))
     if (meter?.refusal) throw meter.refusal
-    const trailerError = answer.streamError()
+    const trailerError = answer.streamError
     if (trailerError !== undefined) throw kuboError(trailerError)
     signal.throwIfAborted()
     if (!answer.isWhole) throw brokenOff()
@@ -234,7 +204,7 @@ async function sendRefusal(
   } else if (headers.some(([name]) => /^trailer$/i.test(name))) {
     response.begin(head.status, headers)
     response.write(body)
-    const trailerError = answer.streamError()
+    const trailerError = answer.streamError
     response.end(trailerError === undefined ? [] : [['X-Stream-Error', headerText(trailerError)]])
   } else response.send(head.status, headers, body)
 }

@@ -6,8 +6,8 @@
 import { messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import type { Header } from '../http/head.ts'
 import { headerPairs } from '../http/head.ts'
-import type { Header } from '../http/response-writer.ts'
 import type { Upstream } from '../http/upstream.ts'
 
 const cacheMs = 60_000

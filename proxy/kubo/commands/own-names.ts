@@ -3,7 +3,7 @@ import type { ContentApi } from '../../../src/api/gateway.ts'
 import { asPublished } from '../../../src/api/gateway-hosts.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { resolvedPath, tryPath } from '../../../src/text/ipfs-path.ts'
-import { type RequestHead, withTarget } from '../http/head.ts'
+import type { RequestHead } from '../http/head.ts'
 import { readPair, splitTarget } from '../http/target.ts'
 
 export type NameDirectory = Pick<ContentApi, 'ownName' | 'ownKey' | 'hasOwnKeys'>
@@ -50,6 +50,6 @@ export class OwnNameMatcher {
       return own === undefined ? pair : `arg=${encodeURIComponent(own)}`
     })
     const changed = pairs.join('&')
-    return changed === query ? head : withTarget(head, `${path}?${changed}`)
+    return changed === query ? head : { ...head, target: `${path}?${changed}` }
   }
 }

@@ -1,14 +1,12 @@
 /** Kubo's answer to an upload, and the uploads whose client has left before Kubo was done. */
-import type { Socket } from 'node:net'
+import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
 import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { streamErrorOf } from '../http/head.ts'
 import { LineSplitter } from '../http/lines.ts'
-import { type ResponseHead, ResponseParser } from '../http/response-parser.ts'
-import type { ResponseWriter } from '../http/response-writer.ts'
-import type { UploadConnection } from '../http/upload-connection.ts'
 
 /** With this many lines waiting for the cluster, Kubo's answer is read no further. */
 const linesAhead = 256
-/** Kubo's errors are short. The connection is destroyed if one is longer than this. */
+/** Kubo's errors are short. The call fails if one is longer than this. */
 const refusalBytesMax = 1 << 20
 /** Further abandoned uploads are cut off at once. */
 const abandonedMax = 100
@@ -16,11 +14,10 @@ const abandonedMax = 100
 const finishTimeoutMs = 600_000
 
 interface UploadAnswerParts {
-  readonly connection: Pick<UploadConnection, 'socket' | 'on'>
-  readonly response: ResponseWriter
+  /** The answer disposes of it. */
+  readonly call: HttpCall
+  /** Gives the call up. */
   readonly signal: AbortSignal
-  /** Called when the call is given up. It gives the body an end that Kubo will answer. */
-  readonly endBody: () => void
   /** Gets every line as it arrives, also after the call was given up. */
   readonly onLine: (line: string) => void
   /** Called as soon as the answer has ended without an error, however many of its lines still wait. */
@@ -29,64 +26,31 @@ interface UploadAnswerParts {
   readonly onFailed: (text: string) => void
 }
 
+const abandoned = new Error('the upload was given up')
+
 /** Reads Kubo's response with backpressure. */
 export class UploadAnswer implements Disposable {
-  readonly #upstream: Socket
-  readonly #endBody: UploadAnswerParts['endBody']
-  readonly #onLine: UploadAnswerParts['onLine']
-  readonly #parser: ResponseParser
-  readonly #splitter = new LineSplitter()
-  readonly #head = Promise.withResolvers<ResponseHead | null>()
-  #chunks: Buffer[] = []
-  #isRefusal = false
-  #trailers = ''
-  #hasEnded = false
-  #changed = Promise.withResolvers<void>()
-  #lines: string[] = []
-  /** The call is over, and the rest of the answer is dropped. */
-  #isAbandoned = false
-  readonly #ended = Promise.withResolvers<void>()
+  /** Resolves when nothing more comes from Kubo, whether the answer is whole or not. */
+  readonly ended: Promise<void>
   /** Kubo has answered to the end, also if the call was over by then. */
   hasReachedEnd = false
   /** The answer has come to its end during the call. */
   isWhole = false
   /** Why the connection or the call ended early. */
   error: unknown
+  readonly #call: HttpCall
+  readonly #head = Promise.withResolvers<ResponseHead | null>()
+  #refusal = ''
+  #hasEnded = false
+  #changed = Promise.withResolvers<void>()
+  #lines: string[] = []
+  /** The call is over, and the rest of the answer is dropped. */
+  #isAbandoned = false
 
-  constructor({ connection, response, signal, endBody, onLine, onSucceeded, onFailed }: UploadAnswerParts) {
-    this.#upstream = connection.socket
-    this.#endBody = endBody
-    this.#onLine = onLine
-    this.#parser = new ResponseParser({
-      head: head => {
-        if (head.status === 100) response.sendContinue()
-        if (head.status < 200) return
-        this.#isRefusal = head.status !== 200
-        this.#head.resolve(head)
-      },
-      content: bytes => this.#take(bytes),
-      end: trailers => {
-        this.#trailers = trailers
-        this.hasReachedEnd = true
-        this.isWhole = !this.#isAbandoned
-        const failure = this.#isRefusal ? Buffer.concat(this.#chunks).toString('utf8') : this.streamError()
-        if (failure !== undefined) onFailed(failure)
-        else if (this.isWhole) onSucceeded()
-        this.#end()
-        this.#ended.resolve()
-      }
-    })
-    this.#parser.sent({ method: 'POST' })
-    connection.on('data', (bytes: Buffer) => this.#parser.read(bytes))
-    connection.on('end', () => this.#end())
-    connection.on('error', (error: Error) => {
-      this.error = error
-      this.#end()
-    })
-    connection.on('close', () => {
-      this.#end()
-      this.#ended.resolve()
-    })
+  constructor(parts: UploadAnswerParts) {
+    const { call, signal } = parts
+    this.#call = call
+    this.ended = this.#read(parts)
     const stop = () => {
       this.error ??= signal.reason
       this.abandon()
@@ -95,18 +59,12 @@ export class UploadAnswer implements Disposable {
     else signal.addEventListener('abort', stop, { once: true })
   }
 
-  /** Drops the rest of the answer. */
+  /** Drops the rest of the answer. Kubo fails instead of storing the rest of the body, unless it has got all of it. */
   abandon(): void {
-    this.#endBody()
+    this.#call.cutOff(abandoned)
     this.#isAbandoned = true
     this.#lines = []
     this.#end()
-    this.#upstream.resume()
-  }
-
-  /** Resolves when nothing more comes from Kubo, whether the answer is whole or not. */
-  get ended(): Promise<void> {
-    return this.#ended.promise
   }
 
   /** `null` if the connection ended before it. */
@@ -116,17 +74,11 @@ export class UploadAnswer implements Disposable {
 
   /** The answer is whole, and Kubo reports no error in its trailer. */
   get isClean(): boolean {
-    return this.isWhole && this.streamError() === undefined
+    return this.isWhole && this.streamError === undefined
   }
 
-  /** Whether Kubo would take another request on this connection. */
-  get allowsReuse(): boolean {
-    return this.isClean && !this.#isRefusal && this.#parser.isIdle && !this.#parser.isClosing
-  }
-
-  streamError(): string | undefined {
-    const [, value] = /^x-stream-error:[ \t]*(.*?)\r?$/im.exec(this.#trailers) ?? []
-    return value === undefined || value === '' ? undefined : Buffer.from(value, 'latin1').toString('utf8')
+  get streamError(): string | undefined {
+    return streamErrorOf(this.#call.trailers)
   }
 
   /** Lines with their line ends, until the answer ends or is aborted. */
@@ -134,7 +86,7 @@ export class UploadAnswer implements Disposable {
     for (;;) {
       const line = this.#lines.shift()
       if (line !== undefined) {
-        if (this.#lines.length < linesAhead / 2) this.#upstream.resume()
+        if (this.#lines.length === linesAhead / 2) this.#wake()
         yield line
       } else if (this.#hasEnded) return
       else await this.#changed.promise
@@ -144,26 +96,42 @@ export class UploadAnswer implements Disposable {
   /** The body of a refusal. */
   async text(): Promise<string> {
     while (!this.#hasEnded) await this.#changed.promise
-    return Buffer.concat(this.#chunks).toString('utf8')
+    return this.#refusal
   }
 
-  #take(bytes: Buffer): void {
-    if (this.#isRefusal) {
-      this.#chunks.push(bytes)
-      if (this.#chunks.reduce((sum, { length }) => sum + length, 0) > refusalBytesMax) this.#upstream.destroy()
-      return
-    }
+  [Symbol.dispose](): void {
+    this.#call[Symbol.dispose]()
+  }
+
+  async #read({ call, onLine, onSucceeded, onFailed }: UploadAnswerParts): Promise<void> {
     try {
-      for (const read of this.#splitter.split(bytes)) {
+      const head = await call.head()
+      this.#head.resolve(head)
+      if (head.status === 200) await this.#readLines(onLine)
+      else this.#refusal = (await call.bytes(refusalBytesMax)).toString('utf8')
+      this.hasReachedEnd = true
+      this.isWhole = !this.#isAbandoned
+      const failure = head.status === 200 ? this.streamError : this.#refusal
+      if (failure !== undefined) onFailed(failure)
+      else if (this.isWhole) onSucceeded()
+    } catch (error) {
+      this.error ??= error
+      call.abort(error)
+    }
+    this.#end()
+  }
+
+  async #readLines(onLine: UploadAnswerParts['onLine']): Promise<void> {
+    const splitter = new LineSplitter()
+    for await (const bytes of this.#call.content()) {
+      for (const read of splitter.split(bytes)) {
         const line = `${read.toString('utf8')}\n`
-        this.#onLine(line)
+        onLine(line)
         if (!this.#isAbandoned) this.#lines.push(line)
       }
-    } catch (error) {
-      this.#upstream.destroy(error instanceof Error ? error : undefined)
+      this.#wake()
+      while (this.#lines.length >= linesAhead && !this.#call.isComplete) await this.#changed.promise
     }
-    if (this.#lines.length >= linesAhead) this.#upstream.pause()
-    this.#wake()
   }
 
   #end(): void {
@@ -172,14 +140,10 @@ export class UploadAnswer implements Disposable {
     this.#wake()
   }
 
-  /** After a failure there are two readers: the one that has read ahead, and the one that drops the rest. */
+  /** Several readers may wait: the one that reads from Kubo, the one that takes lines, and after a failure one that drops the rest. */
   #wake(): void {
     this.#changed.resolve()
     this.#changed = Promise.withResolvers()
-  }
-
-  [Symbol.dispose](): void {
-    this.#upstream.destroy()
   }
 }
 
@@ -194,8 +158,8 @@ export class AbandonedUploads {
 
   /** Disposes of `answer` when Kubo is done. @param cleanUp runs after that */
   take(answer: UploadAnswer, cleanUp?: () => Promise<void>): void {
+    answer.abandon()
     if (this.#count >= abandonedMax) answer[Symbol.dispose]()
-    else answer.abandon()
     this.#count++
     this.#tasks.run('let kubo finish an upload', async stop => {
       try {

@@ -1,10 +1,10 @@
 /** Has the proxy of another member answer a call that this peer's Kubo cannot, or would have to fetch the content for. */
-import type { Duplex } from 'node:stream'
-import { text as textOf } from 'node:stream/consumers'
 import type { ReturnLevel } from '../../../src/api/copy-levels.ts'
 import type { LeaseApi } from '../../../src/api/leases.ts'
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
+import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
+import { HttpConnections, type IdleLimits } from '../../../src/runtime/http-connections.ts'
 import { AbortScope, deadline } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../../src/runtime/rate-limited-line.ts'
@@ -12,22 +12,20 @@ import { rootCidOf } from '../../../src/text/ipfs-path.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { reverseProxyOf } from '../../http/reverse-proxy.ts'
 import { type Gate, isCors } from '../access/gate.ts'
+import { withoutSecret } from '../access/head-translator.ts'
 import type { Ports } from '../access/origins.ts'
 import { formOf } from '../commands/arguments.ts'
 import { deadlineExceeded, timeoutMsOf } from '../commands/call.ts'
 import { sendFailure } from '../commands/command-answer.ts'
-import { headerOf, type RequestHead } from '../http/head.ts'
-import { IdleConnections } from '../http/idle-connections.ts'
-import { endToEndHeaders, type ResponseHead } from '../http/response-parser.ts'
-import type { Header, ResponseWriter } from '../http/response-writer.ts'
-import { changedQuery, splitTarget } from '../http/target.ts'
+import { endToEndHeaders, type Header, hasBody, headerOf, type RequestHead } from '../http/head.ts'
+import type { ResponseWriter } from '../http/response-writer.ts'
+import { splitTarget } from '../http/target.ts'
 import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { ImportedBlocks } from '../leases/imported-blocks.ts'
 import { NamedCids } from '../leases/named-cids.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
 import type { KuboProfile } from './kubo-profile.ts'
-import { type MemberConnection, MemberResponse, memberConnection } from './member-response.ts'
-import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayedHead } from './relayed-request.ts'
+import { otherLayoutStatus, type Relay, type RelayableCall, relayableCall, relayHeaders } from './relayed-request.ts'
 import type { ReplayableExchange } from './replayable-exchange.ts'
 
 interface MemberRelayParts {
@@ -52,7 +50,7 @@ interface HolderClient extends Pick<FailoverClient, 'hasToken'>, Pick<MemberRequ
 
 interface MemberRequest extends Pick<FailoverClient, 'canWait'> {
   readonly target: string
-  readonly headers: readonly Header[]
+  readonly headers: readonly string[]
   readonly relay: Relay
   readonly isUpload: boolean
   /** The member has the content, so its checks of a new connection against fetching need not be repeated for each request. */
@@ -70,13 +68,17 @@ const memberFailures: readonly number[] = [403, 502, otherLayoutStatus]
 const barrierMs = 2_000
 /** How long a member may take beyond a client's `timeout`, at which its Kubo ends the call by itself unless it is frozen. */
 const timeoutGraceMs = 1_000
+/** An idle connection to a member also keeps one from that member to its Kubo. */
+const holderLimits: IdleLimits = { count: 16, ms: 10_000 }
+const errorBytesMax = 1 << 20
 const notTaken = new ClusterError({ code: 'kubo_unreachable' }, 'the holder has not taken the call')
 
 export class MemberRelay implements Disposable {
   readonly #parts: MemberRelayParts
   readonly #waitFor: () => ReturnLevel
   readonly #failures: RateLimitedLine
-  readonly #connections = new IdleConnections<PeerId, MemberConnection>({ idleMs: 10_000 })
+  /** One entry for each holder that was ever asked. */
+  readonly #toHolders = new Map<PeerId, HttpConnections>()
 
   constructor(parts: MemberRelayParts, { waitFor }: { readonly waitFor: () => ReturnLevel }) {
     this.#parts = parts
@@ -133,11 +135,11 @@ export class MemberRelay implements Disposable {
     const uploaded = call.isUpload ? new NamedCids(cid => uploads.onUploaded(cid)) : undefined
     for await (const bytes of answer.content()) {
       uploaded?.read(bytes)
-      if (!response.writeBytes(bytes)) await response.drained()
+      if (!response.write(bytes)) await response.drained()
     }
     // The client's next call may be `pin/ls`, which this peer answers. The pins are agreed, whether or not this succeeds.
     if (call.isUpload) await cluster.readBarrier({ signal: deadline(barrierMs, signal) }).catch(() => {})
-    endResponse(response, answer.trailers)
+    response.end(endToEndHeaders(answer.trailers))
   }
 
   /** The answer of a member's Kubo to `dag/resolve`. @throws ClusterError `kubo_error` with Kubo's message; `outage` */
@@ -146,21 +148,20 @@ export class MemberRelay implements Disposable {
     const request = { target: `/api/v0/dag/resolve?${query}`, headers: [], relay: { address: '' }, isUpload: false, signal }
     using answer = await this.#askInTurn(members, request, outage)
     const { status } = await answer.head()
-    const text = await textOf(answer.content())
+    const text = String(await answer.bytes(errorBytesMax))
     if (status !== 200) throw kuboFailure(status, jsonOf(text), text)
     return jsonOf(text)
   }
 
   /** For a read without a body. @returns the response, with its head read; `undefined` if the holder does not take the call */
-  askHolder(holder: PeerId, head: RequestHead, { address, hasToken, signal }: HolderClient): Promise<MemberResponse | undefined> {
-    const { path, query } = targetForMember(head)
+  askHolder(holder: PeerId, head: RequestHead, { address, hasToken, signal }: HolderClient): Promise<HttpCall | undefined> {
     const headers = headersFor(head, { hasToken, waitFor: this.#waitFor() })
-    const request = { target: `${path}?${query}`, headers, relay: { address }, isUpload: false, isForHolder: true, signal }
+    const request = { target: withoutSecret(head.target), headers, relay: { address }, isUpload: false, isForHolder: true, signal }
     return this.#askInTurn([holder], request, notTaken).catch(() => undefined)
   }
 
   [Symbol.dispose](): void {
-    this.#connections[Symbol.dispose]()
+    for (const connections of this.#toHolders.values()) connections[Symbol.dispose]()
   }
 
   #requestOf(
@@ -169,7 +170,7 @@ export class MemberRelay implements Disposable {
     { hasToken, canWait = false }: FailoverClient
   ): MemberRequest {
     const { head, address = '', signal } = exchange
-    const { path, query } = targetForMember(head)
+    const { path, query } = splitTarget(withoutSecret(head.target))
     const request = { headers: headersFor(head, { hasToken, waitFor: this.#waitFor() }), isUpload, canWait, exchange, signal }
     const isImport = command === 'dag/import'
     if (!isUpload || isImport) return { ...request, target: `${path}?${query}`, relay: { address }, isImport }
@@ -180,20 +181,20 @@ export class MemberRelay implements Disposable {
   }
 
   /** The response of the first member that takes the call. Those whose Kubos have another layout are asked again at the end. */
-  async #askInTurn(members: readonly PeerId[], request: MemberRequest, outage: ClusterError): Promise<MemberResponse> {
+  async #askInTurn(members: readonly PeerId[], request: MemberRequest, outage: ClusterError): Promise<HttpCall> {
     const attempts = members.map(member => ({ member, relay: request.relay }))
     let failure = outage
     for (const { member, relay } of attempts) {
       if (request.exchange?.rewind() === false) break
       try {
         using held = new DisposableStack()
-        const answer = held.use(await this.#send(member, { ...request, relay }))
+        const answer = held.use(this.#send(member, { ...request, relay }))
         const { status } = await answer.head()
         if (!memberFailures.includes(status)) {
           held.move()
           return answer
         }
-        if (status !== otherLayoutStatus) throw new Error(`status ${status}: ${await textOf(answer.content())}`)
+        if (status !== otherLayoutStatus) throw new Error(`status ${status}: ${await answer.bytes(errorBytesMax)}`)
         if (!relay.acceptsOtherSharding && !request.canWait) attempts.push({ member, relay: { ...relay, acceptsOtherSharding: true } })
         failure = otherCids('their Import settings differ from its own, or cannot be read')
       } catch (error) {
@@ -204,16 +205,23 @@ export class MemberRelay implements Disposable {
     throw failure
   }
 
-  async #send(member: PeerId, request: MemberRequest): Promise<MemberResponse> {
-    const { target, headers, relay, isUpload, isImport, isForHolder, exchange, signal } = request
-    const idle = isForHolder ? this.#connections.take(member) : undefined
-    const connection = idle ?? memberConnection(await this.#parts.cluster.connect(member, { isUpload, signal }))
-    connection.stream.write(relayedHead(target, headers, relay), 'latin1')
-    const form = isImport && exchange ? formOf(exchange.head.headers) : 'none'
+  #send(member: PeerId, { target, headers, relay, isUpload, isImport, isForHolder, exchange, signal }: MemberRequest): HttpCall {
+    const { cluster } = this.#parts
+    const connections = isForHolder
+      ? this.#toHolders.getOrInsertComputed(member, () => new HttpConnections(() => cluster.connect(member, {}), holderLimits))
+      : new HttpConnections(() => cluster.connect(member, { isUpload, signal }), { ...holderLimits, count: 0 })
+    const body = exchange && hasBody(exchange.head) ? (isImport ? this.#archivesOf(exchange) : exchange.body()) : undefined
+    return connections.send({ method: 'POST', path: target, headers: [...relayHeaders(relay), ...headers], body }, signal)
+  }
+
+  /** The body of an import. The files in its archives are reported as uploaded while it passes. */
+  async *#archivesOf(exchange: ReplayableExchange): AsyncGenerator<Buffer, void, undefined> {
+    const form = formOf(exchange.head.headers)
     const archives = typeof form === 'string' ? undefined : new ImportedBlocks(form.boundary, this.#parts.uploads)
-    if (exchange) sendBody(exchange, connection.stream, archives)
-    const keep = isForHolder ? () => this.#connections.keep(member, connection) : undefined
-    return new MemberResponse(connection, { onContinue: () => exchange?.response.sendContinue(), keep, signal })
+    for await (const bytes of exchange.body()) {
+      archives?.read(bytes)
+      yield bytes
+    }
   }
 }
 
@@ -222,50 +230,24 @@ function readLimitMsOf(head: RequestHead): number | null {
   return timeoutMs === null ? null : timeoutMs + timeoutGraceMs
 }
 
-/** The `ipfs` program repeats its secret in the query. */
-function targetForMember({ target }: RequestHead): { readonly path: string; readonly query: string } {
-  const { path, query } = splitTarget(target)
-  return { path, query: changedQuery(query, ['api-auth'], []) }
-}
-
 /** Only what the member needs. This peer has checked the origin, and a secret other than a token is for this peer alone. */
 function headersFor(
-  { headers, framing, expectsContinue }: RequestHead,
+  { headers }: RequestHead,
   { hasToken, waitFor }: { readonly hasToken: boolean; readonly waitFor: ReturnLevel }
-): readonly Header[] {
+): readonly string[] {
   const values = {
     Authorization: hasToken ? headerOf(headers, 'authorization') : undefined,
     'Content-Type': headerOf(headers, 'content-type'),
-    Expect: expectsContinue ? '100-continue' : undefined,
     Via: reverseProxyOf(headers) && '1.1 proxy',
     // Only uploads wait at the other member, and the configured `committed` does not apply to them.
-    'X-Flotilla-Wait': headerOf(headers, 'x-flotilla-wait') ?? (waitFor === 'committed' ? 'min' : waitFor),
-    ...(framing.kind === 'chunked' ? { 'Transfer-Encoding': 'chunked' } : { 'Content-Length': String(framing.bytes) })
+    'X-Flotilla-Wait': headerOf(headers, 'x-flotilla-wait') ?? (waitFor === 'committed' ? 'min' : waitFor)
   }
-  return Object.entries(values).flatMap(([name, value]): Header[] => (value === undefined ? [] : [[name, value]]))
-}
-
-function sendBody(exchange: ReplayableExchange, connection: Duplex, archives: ImportedBlocks | undefined): void {
-  connection.on('drain', () => exchange.resumeBody())
-  exchange.consumeBody({
-    content: bytes => archives?.read(bytes),
-    raw: bytes => connection.writable && connection.write(bytes),
-    end: isWhole => {
-      if (!isWhole) connection.end()
-    }
-  })
+  return Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [name, value]))
 }
 
 /** Writes a member's head. Which pages may read the response is up to this peer, not to the member. */
-export function beginResponse(response: ResponseWriter, { status, text }: ResponseHead, cors: readonly Header[]): void {
-  response.begin(status, [...endToEndHeaders(text).filter(([name]) => !isCors(name)), ...cors])
-}
-
-/** HTTP/1.0 has no trailers, so a member's error resets the connection. */
-export function endResponse(response: ResponseWriter, trailerLines: string): void {
-  const trailers = endToEndHeaders(trailerLines)
-  if (response.isHttp10 && trailers.length > 0) response.abort()
-  else response.end(trailers)
+export function beginResponse(response: ResponseWriter, { status, headers }: ResponseHead, cors: readonly Header[]): void {
+  response.begin(status, [...endToEndHeaders(headers).filter(([name]) => !isCors(name)), ...cors])
 }
 
 function fail(response: ResponseWriter, error: unknown): void {

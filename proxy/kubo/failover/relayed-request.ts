@@ -10,7 +10,6 @@ import { readable, readsMfs, unlistedOption } from '../access/token-rights.ts'
 import { readCall } from '../commands/read-call.ts'
 import { table } from '../commands/table.ts'
 import { headerOf, type RequestHead } from '../http/head.ts'
-import type { Header } from '../http/response-writer.ts'
 import { isOfApi, readQuery, requestPathOf, splitTarget } from '../http/target.ts'
 import { type ImportSettings, layout, layoutOf, unshardedFolders } from './import-settings.ts'
 
@@ -40,9 +39,9 @@ export interface RelayableCall {
 }
 
 /** @returns `undefined` if only this peer's own Kubo can answer the request */
-export function relayableCall({ method, target, hasUnknownExpectation }: RequestHead): RelayableCall | undefined {
+export function relayableCall({ method, target }: RequestHead): RelayableCall | undefined {
   const path = requestPathOf(target)
-  if (method !== 'POST' || hasUnknownExpectation || path === undefined || !isOfApi(target)) return undefined
+  if (method !== 'POST' || path === undefined || !isOfApi(target)) return undefined
   const found = readCall(target)
   const call = found?.command.arguments === 'files' ? { command: found.call.name, isUpload: true } : readOf(path, target)
   return call && unlistedOption(call.command, target) === undefined ? call : undefined
@@ -57,13 +56,12 @@ function readOf(path: string, target: string): RelayableCall | undefined {
   return { command, isUpload: false, cid: inPath ?? rootCidOf(readQuery(splitTarget(target).query).get('arg')?.[0] ?? '') }
 }
 
-/** The head of a request to a member; bytes as Latin-1. */
-export function relayedHead(target: string, headers: readonly Header[], about: Relay): string {
-  const fields: readonly Header[] = [['Host', 'kubo'], [relayHeader, JSON.stringify(about)], ...headers]
-  return `POST ${target} HTTP/1.1\r\n${fields.map(([name, value]) => `${name}: ${value}\r\n`).join('')}\r\n`
+/** The headers that mark a request to a member. */
+export function relayHeaders(about: Relay): readonly string[] {
+  return ['Host', 'kubo', relayHeader, JSON.stringify(about)]
 }
 
-/** @returns `undefined` if the request was not made by {@link relayedHead}, or is not one that a member takes */
+/** @returns `undefined` if the request lacks the {@link relayHeaders}, or is not one that a member takes */
 export function relayOf(head: RequestHead): Relay | undefined {
   try {
     return relayableCall(head) && relay.parse(JSON.parse(headerOf(head.headers, relayHeader) ?? ''))

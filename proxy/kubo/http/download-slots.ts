@@ -2,7 +2,9 @@
  * Limits how many downloads start at once. At the start of each, Kubo reads some 10 MB at full speed, until the buffers on the way to the
  * client are full. Hundreds of such starts leave it no time for uploads and heartbeats, although a stalled download then needs none.
  */
-import type { PassPermit } from './pass-through.ts'
+import type { PassListener } from './pass-through.ts'
+
+type Slot = PassListener & Disposable
 
 const slotsMax = 16
 /** A download whose client keeps up, or that waits for a block, gives up its slot after this time. */
@@ -20,10 +22,10 @@ export class DownloadSlots {
    * Waits for a slot, which is free again once the download has ended or has to wait for its client.
    * @returns `undefined` if `signal` aborts first
    */
-  take(client: string, signal: AbortSignal): Promise<PassPermit | undefined> {
+  take(client: string, signal: AbortSignal): Promise<Slot | undefined> {
     if (signal.aborted) return Promise.resolve(undefined)
     if (this.#taken < slotsMax) return Promise.resolve(this.#newSlot())
-    const { promise, resolve } = Promise.withResolvers<PassPermit | undefined>()
+    const { promise, resolve } = Promise.withResolvers<Slot | undefined>()
     const queue = this.#waiting.get(client) ?? new Set()
     const start = (): void => {
       signal.removeEventListener('abort', leave)
@@ -39,7 +41,7 @@ export class DownloadSlots {
     return promise
   }
 
-  #newSlot(): PassPermit {
+  #newSlot(): Slot {
     this.#taken++
     const slot = new DisposableStack()
     const free = (): void => slot.dispose()

@@ -3,8 +3,7 @@
  * closes at the first failed write and loses the response that the kernel has already received (https://github.com/nodejs/node/issues/12339). Without this
  * class 12 of 30 responses to failed uploads of 0.4 MB got lost, and all at 8 MB.
  */
-import { Agent } from 'node:http'
-import { Socket, type SocketConstructorOpts } from 'node:net'
+import { Socket } from 'node:net'
 import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
 
 export type KuboTarget = { readonly host: string; readonly port: number } | { readonly path: string }
@@ -17,8 +16,8 @@ type WriteCallback = (error?: Error | null) => void
 export class KuboSocket extends Socket {
   #failure: Error | null = null
 
-  static open(target: KuboTarget, options?: SocketConstructorOpts): KuboSocket {
-    const socket = new KuboSocket(options)
+  static open(target: KuboTarget): KuboSocket {
+    const socket = new KuboSocket()
     socket.setNoDelay(true)
     closeWhenDead(socket.connect(target))
     return socket
@@ -51,24 +50,10 @@ export class KuboSocket extends Socket {
 
   #destroyWhenIdle(error: Error, bytesRead: number): void {
     const timer = setTimeout(() => {
-      // A paused socket still has data for a slow client.
-      if (this.isPaused() || this.bytesRead > bytesRead) this.#destroyWhenIdle(error, this.bytesRead)
+      // Unread data is waiting for a slow client.
+      if (this.readableLength > 0 || this.bytesRead > bytesRead) this.#destroyWhenIdle(error, this.bytesRead)
       else this.destroy(error)
     }, idleTimeoutMs)
     this.once('close', () => clearTimeout(timer))
-  }
-}
-
-/** Keeps idle connections without a time limit, as Kubo does, and opens one for each concurrent call. */
-export class KuboAgent extends Agent {
-  readonly #target: KuboTarget
-
-  constructor(target: KuboTarget) {
-    super({ keepAlive: true, maxSockets: Number.POSITIVE_INFINITY, maxFreeSockets: 64, scheduling: 'lifo' })
-    this.#target = target
-  }
-
-  override createConnection(): Socket {
-    return KuboSocket.open(this.#target)
   }
 }

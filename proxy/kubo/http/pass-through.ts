@@ -1,20 +1,25 @@
 /**
- * Passes bytes from a client to Kubo and back, unchanged. Each client has a connection to Kubo of its own. The proxy parses only request heads and the ends
- * of responses. All other behaviour of Kubo, such as trailers, early refusals, `100 Continue`, resets and endless streams, reaches the client as it is.
+ * Passes a request to Kubo, and Kubo's response back. Both bodies flow at the same time, and nothing waits for the end of either. So early
+ * refusals, progress lines, trailers and endless streams reach the client as Kubo sends them.
  */
-import type { OnReadOpts, Socket } from 'node:net'
-import { ReadBuffers } from './read-buffers.ts'
-import { ResponseParser, type SentRequest } from './response-parser.ts'
-import { SentBuffers } from './sent-buffers.ts'
+import type { ClusterError } from '../../../src/errors.ts'
+import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
+import type { Exchange } from './exchange.ts'
+import { endToEndHeaders, type Header, hasBody, headerOf, type RequestHead, streamErrorOf } from './head.ts'
+import type { Upstream } from './upstream.ts'
 
-/** What a request holds until Kubo has answered it, or the connection has ended. */
-export interface PassPermit extends Disposable {
-  /** Breaks the connection. */
+/** Follows a call that passes to Kubo. */
+export interface PassListener {
+  /** Ends the call. */
   readonly signal?: AbortSignal
+  /** Called right before Kubo gets the call. */
+  readonly onSent?: () => void
   /** Called whenever the response has to wait for the client. */
   readonly onBackpressure?: () => void
-  /** Gets the body of the response, without its framing. The bytes are valid only during the call. */
+  /** Gets the body of the response. */
   readonly onContent?: (bytes: Buffer) => void
+  /** Called when Kubo has been silent for a while, although the client reads. */
+  readonly onStall?: () => void
   /** Called when the response is complete. */
   readonly onAnswered?: (outcome: Outcome) => void
 }
@@ -22,152 +27,70 @@ export interface PassPermit extends Disposable {
 /** `refused`: Kubo has not begun the command. */
 export type Outcome = 'succeeded' | 'failed' | 'refused'
 
-interface PassThroughParts {
-  readonly client: Socket
-  /** Opens a connection to Kubo. Received bytes go to `onread`, or come as `data` events if the socket does not support `onread`. */
-  readonly connect: (onread: OnReadOpts) => Socket
-  /** Runs when every request has its response. */
-  readonly onIdle: () => void
-  /** Runs when Kubo accepts more bytes of the client. */
-  readonly onDrain: () => void
-  /** Runs when Kubo has closed its side. `error` if the connection broke, or a read must stop. */
-  readonly onEnd: (error: Error | null) => void
-  /** Gets the head of a request whose command has failed or stalled. */
-  readonly onFailedCall: (head: string, isStalled: boolean) => void
+export interface PassedRequest {
+  /** As Kubo gets it. */
+  readonly head: RequestHead
+  /** Changes the headers of Kubo's response for the client. */
+  readonly toClient: (headers: readonly Header[]) => readonly Header[]
 }
 
-export class PassThrough {
-  readonly #upstream: Socket
-  readonly #client: Socket
-  readonly #readBuffers: ReadBuffers
-  readonly #toKubo: SentBuffers
-  readonly #responses: ResponseParser
-  readonly #onFailed: (request: SentRequest | undefined) => void
-  readonly #end: (error: Error | null) => void
-  /** By the number of their request on this connection. */
-  readonly #permits = new Map<number, PassPermit>()
-  #sentCount = 0
-  #answeredCount = 0
-  #outcome: Outcome = 'succeeded'
-  #isOver = false
-  #isUnanswered = false
-  /** Calls of {@link checkForStall} since Kubo last sent a byte. */
-  #silentChecks = 0
+interface PassOptions extends PassedRequest {
+  readonly upstream: Pick<Upstream, 'send' | 'onOutage' | 'unreachable'>
+  readonly listeners: readonly PassListener[]
+}
 
-  constructor({ client, connect, onIdle, onDrain, onEnd, onFailedCall }: PassThroughParts) {
-    this.#client = client
-    this.#onFailed = request => onFailedCall(request?.text ?? '', this.#silentChecks > 0)
-    const take = (bytes: Buffer) => {
-      this.#isUnanswered = false
-      this.#silentChecks = 0
-      this.#responses.read(bytes)
-      if (!this.#responses.isIdle) return true
-      onIdle()
-      return false
+/** Kubo does not fail at a bad block inside a file, but waits for another node to send it. */
+const stallMs = 3_000
+
+/** @returns why Kubo has not answered. Nothing is written to the client then */
+export async function passThrough(exchange: Exchange, options: PassOptions): Promise<ClusterError | undefined> {
+  const { head, upstream, listeners } = options
+  const { response, signal } = exchange
+  for (const listener of listeners) listener.onSent?.()
+  const body = hasBody(exchange.head) ? exchange.body() : undefined
+  using call = upstream.send({ method: head.method, path: head.target, headers: head.headers, body })
+  // A client that has only closed its sending side may still read, so Kubo decides what becomes of its call.
+  whenAborted(signal, () => (response.isOver ? call.abort(signal.reason) : call.halfClose()))
+  for (const { signal } of listeners) if (signal) whenAborted(signal, () => call.abort(signal.reason))
+  let isWaitingForClient = false
+  using stall = setTimeout(() => {
+    if (!isWaitingForClient) for (const listener of listeners) listener.onStall?.()
+  }, stallMs)
+  try {
+    const { status, headers } = await headUnlessDown(call, upstream)
+    response.begin(status, options.toClient(endToEndHeaders(headers)), { length: headerOf(headers, 'content-length') })
+    for (let bytes = await call.read(); bytes !== undefined; bytes = await call.read()) {
+      for (const listener of listeners) listener.onContent?.(bytes)
+      isWaitingForClient = !response.write(bytes)
+      if (isWaitingForClient) {
+        for (const listener of listeners) listener.onBackpressure?.()
+        await response.drained()
+        isWaitingForClient = false
+      }
+      if (response.isOver) return undefined
+      stall.refresh()
     }
-    this.#readBuffers = new ReadBuffers({ take, isSent: () => client.writableLength === 0 })
-    const upstream = connect(this.#readBuffers.onread)
-    this.#upstream = upstream
-    this.#toKubo = new SentBuffers(upstream)
-    this.#responses = new ResponseParser({
-      forward: bytes => this.#forward(bytes),
-      head: ({ status }) => (this.#outcome = status >= 300 && status < 500 ? 'refused' : 'succeeded'),
-      content: bytes => this.#permits.get(this.#answeredCount)?.onContent?.(bytes),
-      failed: request => {
-        this.#outcome = 'failed'
-        this.#onFailed(request)
-      },
-      end: () => this.#answered()
-    })
-    const end = (error: Error | null) => {
-      if (this.#isOver) return
-      this.#isOver = true
-      onEnd(error)
-    }
-    this.#end = end
-    upstream.on('data', take)
-    upstream.on('drain', () => {
-      this.#toKubo.free()
-      onDrain()
-    })
-    upstream.on('end', () => end(null))
-    upstream.on('error', end)
-    upstream.on('close', () => end(null))
+    for (const listener of listeners) listener.onAnswered?.(outcomeOf(status, call.trailers))
+    response.end(endToEndHeaders(call.trailers))
+  } catch (error) {
+    if (!response.hasBegun) return upstream.unreachable(error)
+    response.abort()
   }
+  return undefined
+}
 
-  get isIdle(): boolean {
-    return this.#responses.isIdle
-  }
+/** A response that has begun outlasts an outage, and goes on if Kubo does. */
+async function headUnlessDown(call: HttpCall, upstream: PassOptions['upstream']): Promise<ResponseHead> {
+  using _subscription = upstream.onOutage(outage => call.abort(outage))
+  return await call.head()
+}
 
-  /** Kubo closes this connection, so no more requests may be sent on it. */
-  get isClosing(): boolean {
-    return this.#responses.isClosing || this.#isOver
-  }
+function outcomeOf(status: number, trailers: readonly string[]): Outcome {
+  if (status >= 300 && status < 500) return 'refused'
+  return status === 500 || streamErrorOf(trailers) !== undefined ? 'failed' : 'succeeded'
+}
 
-  /** A request waits, and nothing has come from Kubo since it was sent. So the proxy can still write a response itself. */
-  get isUnanswered(): boolean {
-    return this.#isUnanswered
-  }
-
-  /** The current response has no framing: if the connection ended now, the client would take the response for complete. */
-  get wouldLookFinished(): boolean {
-    return this.#responses.endsWithConnection
-  }
-
-  get isFull(): boolean {
-    return this.#toKubo.isFull
-  }
-
-  /** Call it at an interval. A call has stalled if Kubo sends nothing for a whole interval, although the client reads. */
-  checkForStall(): void {
-    if (this.isIdle || this.#upstream.isPaused()) this.#silentChecks = 0
-    else if (++this.#silentChecks === 2) this.#onFailed(this.#responses.current)
-  }
-
-  sent(request: SentRequest, permit: PassPermit | undefined): void {
-    if (this.isIdle && !this.isClosing) this.#isUnanswered = true
-    this.#responses.sent(request)
-    if (permit !== undefined) this.#permits.set(this.#sentCount, permit)
-    this.#sentCount++
-    permit?.signal?.addEventListener('abort', () => this.#end(permit.signal?.reason))
-  }
-
-  /** @param bytes must not be read or changed after this call: their memory may be freed */
-  write(bytes: Buffer): void {
-    this.#toKubo.send(bytes)
-    this.#toKubo.free()
-  }
-
-  /** The client has closed its sending side. */
-  end(): void {
-    this.#upstream.end()
-  }
-
-  /** Call when the client accepts more bytes. */
-  resume(): void {
-    this.#readBuffers.freeSent()
-    if (this.#upstream.isPaused()) this.#upstream.resume()
-  }
-
-  close(): void {
-    this.#isOver = true
-    for (const permit of this.#permits.values()) permit[Symbol.dispose]()
-    this.#permits.clear()
-    this.#upstream.destroy()
-  }
-
-  #answered(): void {
-    const permit = this.#permits.get(this.#answeredCount)
-    permit?.onAnswered?.(this.#outcome)
-    permit?.[Symbol.dispose]()
-    this.#permits.delete(this.#answeredCount++)
-  }
-
-  #forward(bytes: Buffer): void {
-    this.#client.write(bytes)
-    // The result of `write` is not used: it is also false for large pieces that left at once.
-    if (this.#client.writableLength < this.#client.writableHighWaterMark) return
-    this.#upstream.pause()
-    this.#permits.get(this.#answeredCount)?.onBackpressure?.()
-  }
+function whenAborted(signal: AbortSignal, run: () => void): void {
+  if (signal.aborted) run()
+  else signal.addEventListener('abort', run, { once: true })
 }

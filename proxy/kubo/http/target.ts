@@ -2,14 +2,13 @@
 
 /** The decoded path, without the query, so it may be logged. `undefined` if Kubo redirects or refuses the request. */
 export function requestPathOf(target: string): string | undefined {
-  const path = decode(rawPathOf(target))
+  const path = decode(splitTarget(target).path)
   return path === undefined || !path.startsWith('/') || /\/\/|\/\.{1,2}(\/|$)/.test(path) ? undefined : path
 }
 
-/** Kubo ignores a scheme and a host in front of the path. */
-function rawPathOf(target: string): string {
-  const [raw = ''] = target.split('?', 1)
-  return raw.replace(/^[a-z][a-z0-9+\-.]*:(\/\/[^/]*)?/i, '')
+/** Kubo ignores a scheme and a host in front of the path. The other functions here take a target without them. */
+export function withoutAuthority(target: string): string {
+  return target.replace(/^[a-z][a-z0-9+\-.]*:(\/\/[^/?]*)?/i, '')
 }
 
 /**
@@ -17,7 +16,7 @@ function rawPathOf(target: string): string {
  * Kubo's own routing behind it also splits at encoded slashes.
  */
 export function isOfApi(target: string): boolean {
-  const [, api, version, ...rest] = rawPathOf(target).split('/', 4)
+  const [, api, version, ...rest] = splitTarget(target).path.split('/', 4)
   return rest.length > 0 && decode(api ?? '') === 'api' && decode(version ?? '') === 'v0'
 }
 

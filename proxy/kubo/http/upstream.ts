@@ -1,22 +1,20 @@
-/** The Kubo behind the proxy: connections for requests that pass through, and calls that the proxy makes itself. */
-
-import { type Agent, type IncomingMessage, request as openHttp } from 'node:http'
-import { request as openHttps, Agent as TlsAgent } from 'node:https'
-import type { OnReadOpts, Socket } from 'node:net'
-import { type Readable, Transform, type TransformCallback } from 'node:stream'
+/** The Kubo behind the proxy: the connections to it, whether it is up, and the calls that the proxy makes itself. */
+import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
 import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
+import type { HttpCall, HttpRequest } from '../../../src/runtime/http-call.ts'
+import { HttpConnections, type IdleLimits } from '../../../src/runtime/http-connections.ts'
 import { Listeners } from '../../../src/runtime/listeners.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
-import { brokenChunk } from './body.ts'
-import { IdleConnections } from './idle-connections.ts'
-import { KuboAgent, KuboSocket, type KuboTarget } from './kubo-socket.ts'
+import { streamErrorOf } from './head.ts'
+import { KuboSocket, type KuboTarget } from './kubo-socket.ts'
 import { byteLinesOf } from './lines.ts'
-import { UploadConnection } from './upload-connection.ts'
 
 /** Maximum of a response that is read as a whole. */
 const replyBytesMax = 64 << 20
+/** A reverse proxy in front of Kubo may close idle connections after five seconds. */
+const idleLimits: IdleLimits = { count: 64, ms: 4_000 }
 
 export interface KuboResponse {
   readonly status: number
@@ -43,8 +41,6 @@ interface KuboUploadCall extends Pick<KuboCall, 'headers'> {
   /** The content type of the body. */
   readonly type: string
   readonly signal: AbortSignal
-  /** Gets the bytes of the body first. If it returns `false`, the body ends with {@link brokenChunk} instead of them. */
-  readonly admits?: ((bytes: Buffer) => boolean) | undefined
 }
 
 /** Dispose of it when the answer has been read or is not needed. That ends the call. */
@@ -54,9 +50,7 @@ export interface KuboUpload extends Disposable {
 }
 
 export class Upstream implements Disposable {
-  readonly #target: KuboTarget
-  readonly #agent: Agent
-  readonly #tlsName: string | null
+  readonly #connections: HttpConnections
   /** Port of Kubo's API, to translate browser origins; `null` for a Unix socket. */
   readonly port: number | null
   /** The `Authorization` header for calls of this peer, and of clients that the proxy has authorized. `null` if Kubo requires none. */
@@ -64,8 +58,6 @@ export class Upstream implements Disposable {
   /** Value of the `Host` header behind https, where one server may have many names. `null` keeps the header of the client. */
   readonly host: string | null
   readonly #outageListeners = new Listeners<[outage: ClusterError]>()
-  /** A reverse proxy in front of Kubo may close idle connections after a few seconds. */
-  readonly #idleUploads = new IdleConnections<KuboTarget, { readonly stream: Socket }>({ idleMs: 1_000 })
   #state: KuboState = 'up'
 
   /** @param node a multiaddress or a URL @throws ClusterError `invalid` */
@@ -75,12 +67,11 @@ export class Upstream implements Disposable {
     const host = url.hostname.replace(/^\[|\]$/g, '')
     const isTls = url.protocol === 'https:'
     const port = Number(url.port || (isTls ? 443 : 80))
-    this.#target = socketPath === null ? { host, port } : { path: socketPath }
-    this.#tlsName = isTls ? host : null
+    const target = socketPath === null ? { host, port } : { path: socketPath }
+    this.#connections = new HttpConnections(() => (isTls ? connectSecurely(target, host) : KuboSocket.open(target)), idleLimits)
     this.port = socketPath === null ? port : null
     this.host = isTls ? url.host : null
     this.authorization = authorization
-    this.#agent = isTls ? new TlsAgent({ keepAlive: true, maxFreeSockets: 64 }) : new KuboAgent(this.#target)
   }
 
   get state(): KuboState {
@@ -104,23 +95,9 @@ export class Upstream implements Disposable {
     return this.#outageListeners.add(listener)
   }
 
-  /**
-   * Opens a connection for one client. It stays readable after Kubo has closed its side, and after a failed write.
-   * @param onread receives the bytes. Ignored for TLS: they come as `data` events then
-   */
-  connect(onread?: OnReadOpts): Socket {
-    if (this.#tlsName === null) return KuboSocket.open(this.#target, { allowHalfOpen: true, onread })
-    // Kubo has no TLS, so this is a server in front of it. That server decides how early refusals arrive, and a plain TLS socket is enough.
-    const socket = connectTls({ ...this.#target, servername: this.#tlsName, allowHalfOpen: true, ALPNProtocols: ['http/1.1'] } as never)
-    closeWhenDead(socket)
-    return socket
-  }
-
-  /** As {@link connect}, but it may be the connection of an upload that has just ended. */
-  connectForUpload(): UploadConnection {
-    // An idle socket may fail too, and then only closes.
-    const stream = this.#idleUploads.take(this.#target)?.stream ?? this.connect().on('error', () => {})
-    return new UploadConnection(stream, () => this.#idleUploads.keep(this.#target, { stream: stream.resume() }))
+  /** Sends a request as it is, whatever the state of Kubo is. */
+  send(request: HttpRequest, signal?: AbortSignal): HttpCall {
+    return this.#connections.send(request, signal)
   }
 
   /**
@@ -129,8 +106,9 @@ export class Upstream implements Disposable {
    */
   async post(command: string, call: KuboCall = {}): Promise<KuboResponse> {
     try {
-      const answer = await this.#send(command, call)
-      return { status: answer.statusCode ?? 0, headers: answer.rawHeaders, body: await bodyOf(answer) }
+      using answer = await this.#run(command, call)
+      const { status, headers } = await answer.head()
+      return { status, headers, body: await answer.bytes(replyBytesMax) }
     } catch (error) {
       return this.#fail(error, call.signal)
     }
@@ -157,110 +135,51 @@ export class Upstream implements Disposable {
    * @throws ClusterError as {@link json}, also after some values, if Kubo reports an error in its trailer
    */
   async *lines(command: string, call: KuboCall = {}): AsyncGenerator<unknown, void, undefined> {
-    const answer = await this.#send(command, call).catch(error => this.#fail(error, call.signal))
+    using answer = await this.#run(command, call).catch(error => this.#fail(error, call.signal))
     yield* this.#read(answer, call.signal)
   }
 
   /**
    * Runs a command with a body, which is read no faster than Kubo takes it. The answer may begin before the body has ended.
+   * @param body if it throws, Kubo fails instead of taking it for complete
    * @throws ClusterError `kubo_unreachable`; the reason of `signal`, which ends the call at any time
    */
-  async upload(command: string, body: Readable, call: KuboUploadCall): Promise<KuboUpload> {
-    const { query, type, headers = [], signal, admits } = call
-    signal.throwIfAborted()
-    const authorization = this.authorization === null ? [] : ['Authorization', this.authorization]
-    const request = (this.#tlsName === null ? openHttp : openHttps)({
-      createConnection: () => this.connect(),
-      method: 'POST',
-      path: `/api/v0/${command}?${query}`,
-      headers: [
-        'Host',
-        this.host ?? 'kubo',
-        'Content-Type',
-        type,
-        ...headers,
-        ...authorization,
-        'Transfer-Encoding',
-        'chunked',
-        'Connection',
-        'close'
-      ],
-      setHost: false
-    })
-    const stop = () => request.destroy()
-    const breakBody = () => {
-      filter?.unpipe(request)
-      // Before the request has its connection, Kubo has got nothing.
-      if (request.socket === null) return void stop()
-      if (!request.socket.writable) return
-      request.flushHeaders()
-      request.socket.write(brokenChunk)
-    }
-    const transform = (bytes: Buffer, _: unknown, next: TransformCallback) => {
-      if (admits?.(bytes) === false) breakBody()
-      else next(null, bytes)
-    }
-    const filter = admits && new Transform({ transform })
-    signal.addEventListener('abort', stop, { once: true })
-    request.on('close', () => {
-      signal.removeEventListener('abort', stop)
-      body.unpipe(filter ?? request)
-    })
-    try {
-      const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-        request.on('response', resolve).on('error', reject)
-        const source = filter ? body.pipe(filter) : body
-        source.pipe(request)
-      })
-      return { values: this.#read(answer, signal), [Symbol.dispose]: stop }
-    } catch (error) {
-      return this.#fail(error, signal)
-    }
+  async upload(command: string, body: HttpRequest['body'], { type, headers = [], ...call }: KuboUploadCall): Promise<KuboUpload> {
+    const answer = this.send({ ...this.#requestOf(command, { ...call, headers: ['Content-Type', type, ...headers] }), body }, call.signal)
+    await answer.head().catch(error => this.#fail(error, call.signal))
+    return { values: this.#read(answer, call.signal), [Symbol.dispose]: () => answer[Symbol.dispose]() }
   }
 
-  async *#read(answer: IncomingMessage, signal: AbortSignal | undefined): AsyncGenerator<unknown, void, undefined> {
+  async *#read(answer: HttpCall, signal: AbortSignal | undefined): AsyncGenerator<unknown, void, undefined> {
     try {
-      if (answer.statusCode !== 200) {
-        const text = (await bodyOf(answer)).toString('utf8')
-        throw kuboFailure(answer.statusCode ?? 0, jsonOf(text), text)
+      const { status } = await answer.head()
+      if (status !== 200) {
+        const text = (await answer.bytes(replyBytesMax)).toString('utf8')
+        throw kuboFailure(status, jsonOf(text), text)
       }
-      for await (const line of byteLinesOf(answer)) yield jsonOf(line.toString('utf8'))
-      const failure = answer.trailers['x-stream-error']
-      if (failure !== undefined) throw kuboFailure(500, undefined, Buffer.from(failure, 'latin1').toString('utf8'))
+      for await (const line of byteLinesOf(answer.content())) yield jsonOf(line.toString('utf8'))
+      const failure = streamErrorOf(answer.trailers)
+      if (failure !== undefined) throw kuboFailure(500, undefined, failure)
     } catch (error) {
       this.#fail(error, signal)
-    } finally {
-      answer.destroy()
     }
   }
 
-  async #send(command: string, { query, headers = [], omitsOwnSecret = false, isProbe, signal }: KuboCall): Promise<IncomingMessage> {
+  /** @returns the call, once its response has begun */
+  async #run(command: string, call: KuboCall): Promise<HttpCall> {
+    const { isProbe, signal } = call
     signal?.throwIfAborted()
     if (this.#state === 'unresponsive' && !isProbe) throw this.outage
+    const answer = this.send(this.#requestOf(command, call), signal)
+    using _subscription = isProbe ? undefined : this.onOutage(outage => answer.abort(outage))
+    await answer.head()
+    return answer
+  }
+
+  #requestOf(command: string, { query, headers = [], omitsOwnSecret = false }: KuboCall): HttpRequest {
     const path = `/api/v0/${command}${query?.size ? `?${query}` : ''}`
     const authorization = this.authorization === null || omitsOwnSecret ? [] : ['Authorization', this.authorization]
-    for (;;) {
-      const request = (this.#tlsName === null ? openHttp : openHttps)({
-        ...('path' in this.#target ? { socketPath: this.#target.path } : this.#target),
-        agent: this.#agent,
-        method: 'POST',
-        path,
-        headers: ['Host', this.host ?? 'kubo', ...headers, ...authorization, 'Content-Length', '0'],
-        setHost: false,
-        ...(signal && { signal })
-      })
-      if (this.#tlsName !== null) request.once('socket', socket => closeWhenDead(socket))
-      using _subscription = isProbe ? undefined : this.onOutage(outage => request.destroy(outage))
-      try {
-        return await new Promise((resolve, reject) => {
-          request.on('response', resolve).on('error', reject).end()
-        })
-      } catch (error) {
-        // Kubo closed this idle connection when it stopped, and has not seen the request. A retry on a new connection tells whether Kubo is back.
-        const isStale = request.reusedSocket && (error as NodeJS.ErrnoException).code === 'ECONNRESET'
-        if (!isStale) throw error
-      }
-    }
+    return { method: 'POST', path, headers: ['Host', this.host ?? 'kubo', ...headers, ...authorization] }
   }
 
   #fail(error: unknown, signal: AbortSignal | undefined): never {
@@ -277,20 +196,15 @@ export class Upstream implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#agent.destroy()
-    this.#idleUploads[Symbol.dispose]()
+    this.#connections[Symbol.dispose]()
   }
 }
 
-async function bodyOf(answer: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of answer) {
-    length += chunk.length
-    if (length > replyBytesMax) throw new Error('the answer is larger than 64 MiB')
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks)
+/** Kubo has no TLS, so this is a server in front of it. That server decides how early refusals arrive, and a plain TLS socket is enough. */
+function connectSecurely(target: KuboTarget, servername: string): Socket {
+  const socket = connectTls({ ...target, servername, ALPNProtocols: ['http/1.1'] })
+  closeWhenDead(socket)
+  return socket
 }
 
 /** `undefined` if the text is not JSON. */

@@ -4,13 +4,13 @@
  * the first that has something new for the client goes on, and the other calls are ended.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { HttpCall } from '../../../src/runtime/http-call.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { deadlineExceeded } from '../commands/call.ts'
 import { CommandAnswer } from '../commands/command-answer.ts'
-import { beginResponse, endResponse } from '../failover/member-relay.ts'
-import type { MemberResponse } from '../failover/member-response.ts'
-import type { Exchange, Serve } from '../http/connection.ts'
-import type { Header } from '../http/response-writer.ts'
+import { beginResponse } from '../failover/member-relay.ts'
+import type { Exchange } from '../http/exchange.ts'
+import { endToEndHeaders, type Header, streamErrorOf } from '../http/head.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
 import type { ContentRead } from './content-read.ts'
 import { beginning, type KuboFailure, type Progress, ReadAttempt, type Step } from './read-attempt.ts'
@@ -21,7 +21,7 @@ export type Source = PeerId | typeof ownKubo
 
 interface HolderReadParts {
   /** Rejects, or returns `undefined`, if the source does not take the call. */
-  readonly ask: (source: Source, target: string, signal: AbortSignal) => Promise<MemberResponse | undefined>
+  readonly ask: (source: Source, target: string, signal: AbortSignal) => Promise<HttpCall | undefined>
   /** The holders that can answer now. Never rejects. */
   readonly findHolders: (signal: AbortSignal) => Promise<readonly PeerId[]>
 }
@@ -79,36 +79,33 @@ export class HolderRead {
     this.#holders = options.holders
   }
 
-  /** @returns what writes the client's response; `undefined` if no holder takes the call */
-  async begin(signal: AbortSignal): Promise<Serve | undefined> {
-    // The client may leave before the response is written, or so early that it never is.
-    const endCalls = (): void => this.#endCalls()
-    signal.addEventListener('abort', endCalls)
-    const release = (): void => {
-      signal.removeEventListener('abort', endCalls)
-      endCalls()
+  /** Writes the client's response. @returns `false` if no holder takes the call. Nothing is written then */
+  async serve(exchange: Pick<Exchange, 'response' | 'signal'>): Promise<boolean> {
+    // This also ends the waits for the calls when the client leaves.
+    exchange.signal.addEventListener('abort', () => this.#endCalls(), { once: true })
+    try {
+      const first = await this.#nextOutcome(exchange.signal)
+      if (first !== undefined) await this.#respond(first, exchange)
+      return first !== undefined
+    } finally {
+      this.#endCalls()
     }
-    const first = await this.#nextOutcome(signal)
-    if (first === undefined) return void release()
-    return exchange => this.#serve(first, exchange).finally(release)
   }
 
-  async #serve(first: NonNullable<Outcome>, { response, signal }: Exchange): Promise<void> {
+  async #respond(first: NonNullable<Outcome>, { response, signal }: Pick<Exchange, 'response' | 'signal'>): Promise<void> {
     const { cors, timeout } = this.#options
     if (first.kind === 'timeout')
       return new CommandAnswer(response, { format: 'json', isStream: false, headers: cors }).fail(new Error(deadlineExceeded))
     beginResponse(response, first.head, cors)
-    if (first.kind === 'error') response.writeBytes(first.body)
+    if (first.kind === 'error') response.write(first.body)
     let outcome: Outcome = first
     while (outcome?.kind === 'progress' && outcome.bytes.length > 0) {
-      if (!response.writeBytes(outcome.bytes)) await response.drained()
+      if (!response.write(outcome.bytes)) await response.drained()
       outcome = await this.#nextOutcome(signal)
     }
-    // Before the response ends, so that the client's next read finds the connection to the holder free.
-    this.#endCalls()
     if (outcome?.kind === 'progress') response.end()
-    else if (outcome?.kind === 'error' && outcome.head.status === first.head.status) endResponse(response, outcome.trailers)
-    else if (outcome !== undefined && timeout.isOver) endResponse(response, `X-Stream-Error: ${deadlineExceeded}`)
+    else if (outcome?.kind === 'error' && outcome.head.status === first.head.status) response.end(endToEndHeaders(outcome.trailers))
+    else if (outcome !== undefined && timeout.isOver) response.end([['X-Stream-Error', deadlineExceeded]])
     else response.abort()
   }
 
@@ -161,7 +158,8 @@ export class HolderRead {
    * that does not exist. The error of this Kubo is what the client would have got without holders.
    */
   #isFinal({ body, trailers }: KuboFailure, source: Source, { failure }: Round): boolean {
-    const isConfirmed = this.#current === undefined && failure?.trailers === trailers && failure.body.equals(body)
+    const isSame = failure?.body.equals(body) === true && streamErrorOf(failure.trailers) === streamErrorOf(trailers)
+    const isConfirmed = this.#current === undefined && isSame
     return isConfirmed || source === ownKubo || this.#options.timeout.isOver
   }
 
@@ -210,7 +208,7 @@ export class HolderRead {
     const seeks = read.continuation === 'offset'
     const ownTarget = timeout.appliedTo(seeks && from.bytes > 0 ? withOffset(target, from.bytes) : target)
     const onActivity = (): void => void (this.#activeAtMs = performance.now())
-    const ask = (signal: AbortSignal): Promise<MemberResponse | undefined> => this.#parts.ask(source, ownTarget, signal)
+    const ask = (signal: AbortSignal): Promise<HttpCall | undefined> => this.#parts.ask(source, ownTarget, signal)
     this.#calls.set(source, {
       attempt: new ReadAttempt({ ask, from, seeks, isTar: read.continuation === 'entries', onActivity }),
       next: undefined

@@ -1,7 +1,7 @@
 /** The answer of one Kubo to a relayed read, from the position that the client has reached. */
 import { crc32 } from 'node:zlib'
-import type { MemberResponse } from '../failover/member-response.ts'
-import type { ResponseHead } from '../http/response-parser.ts'
+import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
+import { streamErrorOf } from '../http/head.ts'
 import { type Piece, TarPieces } from './tar-pieces.ts'
 
 /** How much of an answer the client has got. */
@@ -24,7 +24,8 @@ export interface KuboFailure {
   readonly kind: 'error'
   readonly head: ResponseHead
   readonly body: Buffer
-  readonly trailers: string
+  /** Names and values alternate. */
+  readonly trailers: readonly string[]
 }
 
 /** `broken`: the Kubo has not taken the call, or the answer broke off. `different`: the answer does not begin with what the client has. */
@@ -32,7 +33,7 @@ export type Step = Progress | KuboFailure | { readonly kind: 'broken' | 'differe
 
 interface AttemptOptions {
   /** @returns `undefined` if the Kubo does not take the call. `signal` ends the call */
-  readonly ask: (signal: AbortSignal) => Promise<MemberResponse | undefined>
+  readonly ask: (signal: AbortSignal) => Promise<HttpCall | undefined>
   readonly from: Position
   /** The request has an offset, so the answer begins at `from`. Otherwise it repeats what the client has. */
   readonly seeks: boolean
@@ -49,7 +50,6 @@ export class ReadAttempt implements Disposable {
   readonly #ended = new AbortController()
   readonly #tar: TarPieces | undefined
   readonly #steps: AsyncGenerator<Progress, Step, undefined>
-  #answer: MemberResponse | undefined
   #position: Position
 
   constructor(options: AttemptOptions) {
@@ -73,8 +73,6 @@ export class ReadAttempt implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    // In this order, so that the connection of a complete answer is kept.
-    this.#answer?.[Symbol.dispose]()
     this.#ended.abort(disposed)
   }
 
@@ -82,9 +80,8 @@ export class ReadAttempt implements Disposable {
     const { ask, from, onActivity } = this.#options
     const answer = await ask(this.#ended.signal)
     if (answer === undefined) return { kind: 'broken' }
-    this.#answer = answer
     const head = await answer.head()
-    if (head.status !== 200) return { kind: 'error', head, body: await errorBodyOf(answer), trailers: '' }
+    if (head.status !== 200) return { kind: 'error', head, body: await answer.bytes(errorBytesMax), trailers: [] }
     for await (const chunk of answer.content()) {
       onActivity()
       const unsent = this.#unsentOf(this.#tar?.read(chunk) ?? [{ bytes: chunk, identity: chunk }])
@@ -92,7 +89,7 @@ export class ReadAttempt implements Disposable {
       if (unsent.length > 0) yield { kind: 'progress', head, bytes: unsent }
     }
     const { trailers } = answer
-    if (/^x-stream-error: *\S/im.test(trailers)) return { kind: 'error', head, body: Buffer.alloc(0), trailers }
+    if (streamErrorOf(trailers) !== undefined) return { kind: 'error', head, body: Buffer.alloc(0), trailers }
     if (this.#position.bytes < from.bytes || this.#tar?.isHolding) return { kind: 'different' }
     return { kind: 'progress', head, bytes: Buffer.alloc(0) }
   }
@@ -123,12 +120,3 @@ export class ReadAttempt implements Disposable {
 
 /** One object for all attempts, because creating an error takes longer than a small read. */
 const disposed = new Error('the answer is no longer needed')
-
-async function errorBodyOf(answer: MemberResponse): Promise<Buffer> {
-  let body = Buffer.alloc(0)
-  for await (const bytes of answer.content()) {
-    body = Buffer.concat([body, bytes])
-    if (body.length > errorBytesMax) throw new Error('the error of Kubo is too long')
-  }
-  return body
-}

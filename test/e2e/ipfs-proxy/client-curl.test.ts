@@ -40,8 +40,13 @@ describe('curl cannot tell the proxy from Kubo', { skip: curl === undefined ? 'c
       )
     })
   const both = async (words: readonly string[]) => {
-    const direct = await asked(twins.plain.rpc, words)
-    assert.deepEqual(await asked(twins.daemon.port, words), direct)
+    const [direct, through] = [await asked(twins.plain.rpc, words), await asked(twins.daemon.port, words)]
+    // `differences.ts` has the reasons why the head of a response to HTTP/1.0 differs in these three lines.
+    if (words.includes('--http1.0')) {
+      direct.stdout = direct.stdout.replace('HTTP/1.0', 'HTTP/1.1').replace('Trailer: X-Stream-Error\r\n', '')
+      through.stdout = through.stdout.replace('Connection: close\r\n', '')
+    }
+    assert.deepEqual(through, direct)
     return direct
   }
 
@@ -58,11 +63,15 @@ describe('curl cannot tell the proxy from Kubo', { skip: curl === undefined ? 'c
     'a file with Expect': () => ['-H', 'Expect: 100-continue', '-F', 'file=@{folder}/long', url('add?quieter=true')],
     'a block': () => ['-F', 'file=@{folder}/file', url('block/put?pin=true')],
     'a download': ({ large }) => ['-X', 'POST', url(`cat?arg=${large}`)],
-    'a download that breaks': ({ broken }) => ['-i', '--raw', '-X', 'POST', url(`cat?arg=${broken}&offline=true`)],
     'two calls on one connection': () => ['-X', 'POST', url('version'), '--next', '-s', '-X', 'POST', url('id')],
     OPTIONS: () => ['-i', '-X', 'OPTIONS', url('version')],
     'a redirect that is followed': () => ['-i', '-L', '-X', 'POST', '{url}/api/v0//version'],
     'a path as it is': () => ['-i', '--path-as-is', '-X', 'POST', '{url}/api/v0/x/../version']
   }
   for (const [name, words] of Object.entries(lines)) test(name, async () => void (await both(words(twins.content))))
+
+  test('a download that breaks ends with the same trailer', async () => {
+    const { stdout } = await both(['-i', '-X', 'POST', url(`cat?arg=${twins.content.broken}&offline=true`)])
+    assert.match(stdout.slice(-500), /X-Stream-Error: \w/)
+  })
 })

@@ -5,7 +5,7 @@ import type { Recording } from '../../support/http-bytes.ts'
 import type { Varies } from './case.ts'
 
 export interface Difference {
-  /** Such as `status`, `header Server`, `header order`, `trailers`, `body`, `chunks`, `answers`, `interim`, `end`. */
+  /** Such as `version`, `status`, `header Server`, `header order`, `trailers`, `body`, `chunks`, `answers`, `interim`, `end`. */
   readonly field: string
   readonly kubo: string
   readonly proxy: string
@@ -31,7 +31,8 @@ export function compare(kubo: Side, proxy: Side, varies: readonly Varies[] = [])
   for (const [number, answer] of left.answers.entries()) {
     const other = right.answers[number]
     if (other === undefined) break
-    differ('status', answer.statusLine, other.statusLine)
+    differ('version', answer.statusLine.slice(0, 8), other.statusLine.slice(0, 8))
+    differ('status', answer.statusLine.slice(9), other.statusLine.slice(9))
     differ('complete', String(answer.isComplete), String(other.isComplete))
     headers(answer, other)
     differ('trailers', pairs(answer.trailers, kubo), pairs(other.trailers, proxy))

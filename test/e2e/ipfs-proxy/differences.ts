@@ -7,7 +7,59 @@ export interface Allowed {
   readonly reason: string
 }
 
+/** The titles of requests that no real client sends. Node's parser reads them by its own rules, and Kubo gets only what it has read. */
+const malformed = [
+  'bare line feeds',
+  'an empty line before the request',
+  'no Host',
+  'two Hosts',
+  'HTTP/2.0 in the request line',
+  'HTTP/1.2 in the request line',
+  'no version in the request line',
+  'a space before the colon',
+  'a folded header',
+  'two equal lengths',
+  'length and chunked together',
+  'length and chunked together, a body that is read, and a request behind it',
+  'an unknown transfer coding',
+  'a broken chunk size',
+  'chunked twice',
+  'chunked in a list',
+  'BREW of a command',
+  'get of a command',
+  'OPTIONS *',
+  'CONNECT',
+  'HTTP/1.0 with "keep-alive x", and a request behind it',
+  'HTTP/1.0 with "x\\r\\nConnection: keep-alive", and a request behind it'
+]
+
 export const allowed: readonly Allowed[] = [
+  ...malformed.map(title => ({ cases: new RegExp(`^${RegExp.escape(title)}$`), field: /./, reason: 'it is no request of a real client' })),
+  {
+    cases: /^(5,000 headers|POST \/api\/v0\/(%zz|pin\/%))$/,
+    field: /^(end|header (Connection|Date|Transfer-Encoding))$/,
+    reason: "Go's server refuses it and closes; the proxy passes that refusal on as it does any response"
+  },
+  {
+    cases: /HTTP\/1\.0/,
+    field: /^(version|header (Trailer|Connection))$/,
+    reason: 'Node names its own version of HTTP, says that it closes, and announces no trailers that it cannot send'
+  },
+  {
+    cases: /^(raw UTF-8 in|pin\/ls\?name=é)/,
+    field: /^(end|header Connection)$/,
+    reason: 'only the first request line of a connection is escaped for the parser of Node, so the connection ends with that request'
+  },
+  {
+    cases: /^(404|405|redirect) with Expect$/,
+    field: /^interim$/,
+    reason: 'undici cannot pass `Expect` on, so the proxy asks for the body after its own checks'
+  },
+  {
+    cases: /^GET \/(version|debug\/stack)$/,
+    field: /^header order$/,
+    reason: 'Go adds a type that it has guessed after the date'
+  },
   {
     cases: /./,
     field: /^chunks$/,

@@ -1,5 +1,5 @@
 /**
- * Streams of requests at random, valid ones and broken ones, for showing that two readers find the same requests in them. Most are one call that the
+ * Streams of requests at random, valid ones and broken ones, for showing that none hides a call from the proxy. Most are one call that the
  * cluster answers, as it is the one that must not get past the proxy.
  */
 import fc from '../../support/fast-check.ts'
@@ -146,6 +146,11 @@ function bent(text: fc.Arbitrary<string>, inserts: readonly string[]): fc.Arbitr
     .map(([text, at, insert]) => text.slice(0, at % text.length) + insert + text.slice((at % text.length) + (insert === '' ? 1 : 0)))
 }
 
+const cuts = fc.array(fc.nat(2_000), { maxLength: 3 })
+
+/** As {@link streams}, with only requests that are valid. */
+export const validStreams = fc.record({ text: fc.array(plainRequest, { minLength: 1, maxLength: 3 }).map(all => all.join('')), cuts })
+
 /** Some requests, one behind the other, and where the bytes are cut in pieces. */
 export const streams = fc.record({
   text: fc
@@ -158,7 +163,7 @@ export const streams = fc.record({
       { minLength: 1, maxLength: 3 }
     )
     .map(requests => requests.join('')),
-  cuts: fc.array(fc.nat(2_000), { maxLength: 3 })
+  cuts
 })
 
 /** Each sign as it is, or percent-encoded. */

@@ -1,30 +1,30 @@
 /** The HTTP client for holders, on connections whose bytes the test writes. */
 import assert from 'node:assert/strict'
-import { randomBytes } from 'node:crypto'
 import { type Duplex, duplexPair } from 'node:stream'
-import { buffer, text } from 'node:stream/consumers'
+import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { HolderConnections } from '../../../proxy/gateway/holder-connections.ts'
 import type { KuboRequest } from '../../../proxy/gateway/kubo-proxy.ts'
+import { until } from '../../support/until.ts'
 
 function openWorld() {
-  const connections: { readonly client: Duplex; readonly kubo: Duplex; lend(bytes: string | Buffer): void }[] = []
-  const pool = new HolderConnections(async ({ onBytes }) => {
+  const connections: { readonly client: Duplex; readonly kubo: Duplex; answer(bytes: string | Buffer): Promise<void> }[] = []
+  const pool = new HolderConnections(async () => {
     const [client, kubo] = duplexPair()
-    const lend = (bytes: string | Buffer) => {
-      const lent = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : Buffer.from(bytes)
-      onBytes(lent, false)
-      lent.fill(0)
+    const answer = async (bytes: string | Buffer) => {
+      kubo.write(bytes, 'latin1')
+      await nextTurn()
     }
-    connections.push({ client, kubo, lend })
+    connections.push({ client, kubo, answer })
     return client
   })
   /** @returns the newest connection, once the request is written */
   const send = async (request: Partial<KuboRequest> = {}, signal = new AbortController().signal) => {
     const response = pool.send({ method: 'GET', path: '/ipfs/x', headers: {}, ...request }, signal)
     response.catch(() => {})
-    await nextTurn()
+    // undici first looks whether an idle connection has been closed.
+    for (let turn = 0; turn < 3; turn++) await nextTurn()
     return { response, ...(connections.at(-1) as (typeof connections)[number]) }
   }
   return { connections, send, [Symbol.dispose]: () => pool[Symbol.dispose]() }
@@ -32,38 +32,36 @@ function openWorld() {
 
 test('a chunked response that arrives byte by byte has its headers, body and trailers, and leaves the connection for the next', async () => {
   using world = openWorld()
-  const { response, lend, kubo } = await world.send({ path: '/ipfs//x?a=//', headers: { accept: 'a', 'x-two': ['b', 'c'] } })
-  assert.equal(String(kubo.read()), 'GET /ipfs/x?a=// HTTP/1.1\r\nhost: 127.0.0.1\r\naccept: a\r\nx-two: b\r\nx-two: c\r\n\r\n')
-  const head =
-    'HTTP/1.1 103 Early\r\n\r\nHTTP/1.1 200 Quite OK\r\nVary: a\r\nvary: b\r\nName: \xc3\xa0\r\nTransfer-Encoding: chunked\r\n\r\n'
-  for (const byte of `${head}3\r\none\r\n4\r\n two\r\n0\r\nX-Stream-Error: lost\r\n\r\n`) lend(byte)
-  const answer = await response
-  assert.deepEqual(
-    [answer.statusCode, answer.statusMessage, answer.headers.vary, answer.headers.name],
-    [200, 'Quite OK', 'a, b', '\xc3\xa0']
+  const { response, answer, kubo } = await world.send({ path: '/ipfs//x?a=//', headers: { accept: 'a', 'x-two': ['b', 'c'] } })
+  assert.equal(
+    String(kubo.read()),
+    'GET /ipfs/x?a=// HTTP/1.1\r\nhost: 127.0.0.1\r\nconnection: keep-alive\r\naccept: a\r\nx-two: b\r\nx-two: c\r\n\r\n'
   )
-  assert.equal(await text(answer), 'one two')
-  assert.deepEqual(answer.rawTrailers, ['X-Stream-Error', 'lost'])
+  await answer('HTTP/1.1 103 Early\r\n\r\nHTTP/1.1 200 Quite OK\r\n')
+  const start = 'Vary: a\r\nvary: b\r\nName: \xc3\xa0\r\nTransfer-Encoding: chunked\r\n\r\n'
+  for (const byte of `${start}3\r\none\r\n4\r\n two\r\n0\r\nX-Stream-Error: lost\r\n\r\n`) await answer(byte)
+  const head = await response
+  assert.deepEqual([head.statusCode, head.statusMessage, head.headers.vary, head.headers.name], [200, 'Quite OK', 'a, b', '\xc3\xa0'])
+  assert.equal(await text(head), 'one two')
+  assert.deepEqual(head.rawTrailers, ['X-Stream-Error', 'lost'])
 
   const next = await world.send({ method: 'HEAD' })
-  next.lend('HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n')
+  await next.answer('HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n')
   assert.equal(await text(await next.response), '')
+  await world.send()
   assert.equal(world.connections.length, 1)
 })
 
-test('a body that nobody reads pauses its connection, and one that is complete does not hold the next request back', async () => {
+test('a request is repeated if its idle connection closes without a response, but not if a new one does', async () => {
   using world = openWorld()
-  const body = randomBytes(400_000)
-  const { response, lend, client } = await world.send()
-  lend(`HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n`)
-  lend(body.subarray(0, 200_000))
-  assert.equal(client.isPaused(), true)
-  lend(body.subarray(200_000))
-  assert.equal(client.isPaused(), false)
-  const next = await world.send()
-  assert.ok(body.equals(await buffer(await response)))
-  next.lend('HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nnext')
-  assert.equal(await text(await next.response), 'next')
+  const first = await world.send()
+  await first.answer('HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n')
+  const { response, kubo } = await world.send()
+  kubo.end()
+  await until('a new connection is open', () => world.connections.length === 2)
+  world.connections[1]?.kubo.end()
+  await assert.rejects(response)
+  assert.equal(world.connections.length, 2)
 })
 
 test('a body without a length ends with its connection, unless that breaks', async () => {
@@ -72,7 +70,7 @@ test('a body without a length ends with its connection, unless that breaks', asy
   ended.kubo.end('HTTP/1.0 200 OK\r\n\r\nwhole')
   assert.equal(await text(await ended.response), 'whole')
   const broken = await world.send()
-  broken.lend('HTTP/1.0 200 OK\r\n\r\nhalf')
+  await broken.answer('HTTP/1.0 200 OK\r\n\r\nhalf')
   broken.client.destroy(new Error('broken'))
   await assert.rejects(text(await broken.response))
 })
@@ -83,8 +81,8 @@ for (const [title, bytes] of Object.entries({
 }))
   test(`a response that ${title} fails, and its connection is closed`, async () => {
     using world = openWorld()
-    const { response, lend, client } = await world.send()
-    lend(bytes)
+    const { response, answer, client } = await world.send()
+    await answer(bytes)
     await assert.rejects(response.then(text))
     assert.equal(client.destroyed, true)
   })
@@ -93,8 +91,8 @@ test('a connection is not used again after bytes that nobody asked for, or "Conn
   const empty = 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n'
   for (const reads of [[`${empty}\r\nHTTP`], [`${empty}\r\n`, 'HTTP'], [`${empty}Connection: close\r\n\r\n`]]) {
     using world = openWorld()
-    const { response, lend, client } = await world.send()
-    for (const bytes of reads) lend(bytes)
+    const { response, answer, client } = await world.send()
+    for (const bytes of reads) await answer(bytes)
     assert.equal(await text(await response), '')
     assert.equal(client.destroyed, true)
   }
@@ -106,6 +104,7 @@ test('an abort closes the connection of a request that has no response yet', asy
   const { response, client } = await world.send({}, leaving.signal)
   leaving.abort(new Error('left'))
   await assert.rejects(response, /left/)
+  await nextTurn()
   assert.equal(client.destroyed, true)
 })
 

@@ -210,7 +210,7 @@ function askTogether() {
   const reads: ((status: number) => void)[] = []
   const ask = async (_request: unknown, signal: AbortSignal) => {
     const status = await unlessAborted(new Promise<number>(resolve => reads.push(resolve)), signal)
-    return new BufferedAnswer(responseOf(status), { source: 'own', isChecked: true, onSent() {} })
+    return new BufferedAnswer(responseOf(status), { source: 'own', isChecked: true })
   }
   const cache = new ResponseCache({ upstream: { ask }, clock }, 1 << 20)
   const clients = [0, 1, 2].map(() => new AbortController())

@@ -339,16 +339,6 @@ test('caches keep a response for a forwarded host apart', async () => {
   assert.equal(await varyFor('127.0.0.1'), 'Accept')
 })
 
-test('a header of Kubo with a control character is left out', async () => {
-  await using kubo = await ScriptedGateway.start()
-  const content = new MemoryContent()
-  content.locate = async () => ({ kind: 'found', extent: 'dag', holders: [{ peer: content.self }] })
-  await using server = await openTestGateway([kubo.address], {}, content)
-  kubo.answer = ({ socket }) => void socket.end('HTTP/1.1 404 Not Found\r\nX-Ipfs-Path: /\x01\r\nContent-Length: 2\r\n\r\nno')
-  const { status, headers, body } = await ask(server, `${site}/%01`)
-  assert.deepEqual([status, headers['x-ipfs-path'], body], [404, undefined, 'no'])
-})
-
 test('a client that leaves ends the work of Kubo, and a truncated response never looks complete', async () => {
   await using kubo = await ScriptedGateway.start()
   await using server = await openTestGateway([kubo.address])

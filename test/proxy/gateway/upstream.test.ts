@@ -114,6 +114,14 @@ test('the own Kubo fetches only if no holder can be reached', async () => {
   assert.equal((await noneLeft.ask()).destroy().source, 'fetched')
 })
 
+test('a holder whose response has a control character in a header is still asked first for the next request', async () => {
+  const invalid = 'HTTP/1.1 404 Not Found\r\nX-Ipfs-Path: /\x01\r\nContent-Length: 0\r\n\r\n'
+  const holder: Script = (response, headers) => (headers.invalid ? response.socket?.end(invalid) : response.end('first'))
+  using world = await openWorld(null, holder, status(404))
+  assert.equal(await text(await world.ask({ headers: { invalid: 'yes' } })), 'status 404')
+  assert.equal(await text(await world.ask()), 'first')
+})
+
 test('after an error of a holder the next one is asked, but never the own Kubo', async () => {
   using second = await openWorld(ranged(), status(500), ranged())
   assert.ok(file.equals(await buffer(await second.ask())))

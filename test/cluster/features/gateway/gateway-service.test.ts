@@ -11,7 +11,6 @@ import type { Duplex } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { GatewayService, reachableGateways } from '../../../../cluster/features/gateway/gateway-service.ts'
-import type { OpenOptions } from '../../../../cluster/net/carrier.ts'
 import { ManualClock } from '../../../support/manual-clock.ts'
 import { introduce, openNetwork, silent } from '../../../support/network.ts'
 import { until } from '../../../support/until.ts'
@@ -87,13 +86,14 @@ test('a connection ends at Kubo when the member leaves, and at the member when K
   await assert.rejects(text(reset.stream), { code: 'peer_unreachable' })
 })
 
-test('a large body reaches a reader that borrows its bytes, and waits while that reader pauses', async () => {
+test('a large body waits while its reader pauses, and then arrives whole', async () => {
   const body = randomBytes(40 << 20)
   let isSent = false
   using server = await openServer(({ url }, response) => (url === '/' ? response.end(body, () => (isSent = true)) : response.end()))
   await using holder = await openHolder(server.address)
   const pieces: Buffer[] = []
-  const stream: Duplex = await holder.connect({ onBytes: bytes => pieces.push(Buffer.from(bytes)) === 1 && stream.pause() })
+  const stream: Duplex = await holder.connect()
+  stream.on('data', bytes => pieces.push(bytes) === 1 && stream.pause())
   stream.write('GET / HTTP/1.0\r\n\r\n')
   await until('the first bytes are there', () => pieces.length > 0)
   for (let count = 0; count < 30; count++) (await holder.connect()).destroy()
@@ -115,7 +115,7 @@ async function openHolder(gateway: string | null = null) {
   return {
     listened,
     clock: parts.clock,
-    connect: (options?: OpenOptions) => service.connect(holder.self, options),
+    connect: () => service.connect(holder.self),
     [Symbol.asyncDispose]: () => opened.disposeAsync()
   }
 }

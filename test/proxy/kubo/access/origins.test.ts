@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { forKubo, isTranslated, withClientOrigin } from '../../../../proxy/kubo/access/origins.ts'
+import { forKubo, withClientOrigin } from '../../../../proxy/kubo/access/origins.ts'
 
 const ports = { proxy: 9095, kubo: 5001 }
 
@@ -20,15 +20,17 @@ test('only origins of this machine on the port of the proxy become those of Kubo
 })
 
 test('behind a socket file nothing is translated', () => {
-  assert.ok(!isTranslated('http://127.0.0.1:9095', { proxy: null, kubo: 5001 }))
-  assert.ok(!isTranslated('http://127.0.0.1:9095', { proxy: 9095, kubo: null }))
+  assert.equal(forKubo('http://127.0.0.1:9095', { proxy: null, kubo: 5001 }), 'http://127.0.0.1:9095')
+  assert.equal(forKubo('http://127.0.0.1:9095', { proxy: 9095, kubo: null }), 'http://127.0.0.1:9095')
 })
 
 test('the permission names the origin that asked, and no other', () => {
-  const head = 'HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: http://localhost:5001\r\nX: http://localhost:5001\r\n\r\n'
-  assert.equal(
-    withClientOrigin(head, 'http://localhost:9095', ports),
-    head.replace('Origin: http://localhost:5001', 'Origin: http://localhost:9095')
-  )
-  assert.equal(withClientOrigin(head, 'http://127.0.0.1:9095', ports), head)
+  const allowing = (origin: string) =>
+    [
+      ['Access-Control-Allow-Origin', origin],
+      ['X', 'http://localhost:5001']
+    ] as const
+  const ofKubo = allowing('http://localhost:5001')
+  assert.deepEqual(withClientOrigin(ofKubo, ['http://localhost:9095'], ports), allowing('http://localhost:9095'))
+  assert.deepEqual(withClientOrigin(ofKubo, ['http://127.0.0.1:9095'], ports), ofKubo)
 })

@@ -1,23 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { argumentsOfBody, formOf } from '../../../../proxy/kubo/commands/arguments.ts'
-import type { BodyConsumer, Exchange } from '../../../../proxy/kubo/http/connection.ts'
-import type { RequestHead } from '../../../../proxy/kubo/http/head.ts'
-import { isFault } from '../../../../src/errors.ts'
 import fc from '../../../support/fast-check.ts'
 
 /** A request whose body comes in these pieces. */
-function request(pieces: readonly (string | Buffer)[], { isWhole = true, expectsContinue = false } = {}) {
-  const wanted: string[] = []
-  const exchange = {
-    head: { expectsContinue } as RequestHead,
-    response: { sendContinue: () => wanted.push('100') },
-    consumeBody({ content, end }: BodyConsumer) {
-      for (const piece of pieces) content?.(Buffer.from(piece as string))
-      end(isWhole)
+function request(pieces: readonly (string | Buffer)[]) {
+  return {
+    async *body() {
+      for (const piece of pieces) yield Buffer.from(piece as string)
     }
   }
-  return { exchange: exchange as unknown as Exchange, wanted }
 }
 
 const form = (content: string) => `--B\r\nContent-Disposition: form-data; name="file"\r\n\r\n${content}\r\n--B--\r\n`
@@ -31,11 +23,11 @@ test('what a request says of its body', () => {
 })
 
 test('one argument a line, whatever ends the lines, also an empty one', async () => {
-  const read = (content: string) => argumentsOfBody(request([form(content)]).exchange, 'B')
+  const read = (content: string) => argumentsOfBody(request([form(content)]), 'B')
   assert.deepEqual(await read('a\nb\r\n\nc'), ['a', 'b', '', 'c'])
   assert.deepEqual(await read('a\n'), ['a'])
   assert.deepEqual(await read(''), [])
-  assert.deepEqual(await argumentsOfBody(request(['no form at all']).exchange, 'B'), [])
+  assert.deepEqual(await argumentsOfBody(request(['no form at all']), 'B'), [])
   // Only the first part counts, as for Kubo.
   assert.deepEqual(await read('a\r\n--B\r\nContent-Disposition: form-data; name="file"\r\n\r\nb'), ['a'])
 })
@@ -46,20 +38,13 @@ test('in whatever pieces the body comes', async () => {
     fc.property(args, fc.integer({ min: 1, max: 40 }), async (args, size) => {
       const body = Buffer.from(form(args.join('\n')))
       const pieces = Array.from({ length: Math.ceil(body.length / size) }, (_, at) => body.subarray(at * size, (at + 1) * size))
-      assert.deepEqual(await argumentsOfBody(request(pieces).exchange, 'B'), args)
+      assert.deepEqual(await argumentsOfBody(request(pieces), 'B'), args)
     })
   )
 })
 
-test('a truncated body, or does not end, runs nothing', async () => {
-  await assert.rejects(argumentsOfBody(request([form('a')], { isWhole: false }).exchange, 'B'), error => isFault(error, 'invalid'))
+test('a body that does not end is refused', async () => {
   const mebibyte = Buffer.alloc(1 << 20, 'x')
   const endless = request(Array.from({ length: 17 }, () => mebibyte))
-  await assert.rejects(argumentsOfBody(endless.exchange, 'B'), /too many arguments/)
-})
-
-test('a client that waits for permission gets it', async () => {
-  const { exchange, wanted } = request([form('a')], { expectsContinue: true })
-  await argumentsOfBody(exchange, 'B')
-  assert.deepEqual(wanted, ['100'])
+  await assert.rejects(argumentsOfBody(endless, 'B'), /too many arguments/)
 })

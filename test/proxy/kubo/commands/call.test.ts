@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { readCall } from '../../../../proxy/kubo/commands/read-call.ts'
-import { changedQuery, requestPathOf } from '../../../../proxy/kubo/http/target.ts'
+import { changedQuery, requestPathOf, withoutAuthority } from '../../../../proxy/kubo/http/target.ts'
 
 describe('a call is read as Kubo reads it', () => {
   const ours: readonly (readonly [target: string, command: string, args: readonly string[]])[] = [
@@ -23,7 +23,7 @@ describe('a call is read as Kubo reads it', () => {
   ]
   for (const [target, command, args] of ours) {
     test(target, () => {
-      const call = readCall(target)?.call
+      const call = readCall(withoutAuthority(target))?.call
       assert.equal(call?.name, command)
       assert.deepEqual(call?.args, args)
     })
@@ -72,6 +72,6 @@ describe('a call is read as Kubo reads it', () => {
   })
 
   test('a path for the log holds neither query nor password', () => {
-    assert.equal(requestPathOf('http://user:secret@host/api/v0/id?api-auth=secret'), '/api/v0/id')
+    assert.equal(requestPathOf(withoutAuthority('http://user:secret@host/api/v0/id?api-auth=secret')), '/api/v0/id')
   })
 })

@@ -58,7 +58,7 @@ test('a folder named with a dot is one root', async () => {
   assert.deepEqual([...(await cluster.pinset()).keys()], [b])
 })
 
-test('an upload takes the connection of the last one, unless that has failed or Kubo closes it', async () => {
+test('an upload takes the connection of the last one, unless Kubo closes it', async () => {
   const ports: unknown[] = []
   const added = says({ Name: 'x', Hash: a, Size: '1' })
   const scripts: Record<string, Scripted> = {
@@ -87,7 +87,7 @@ test('an upload takes the connection of the last one, unless that has failed or 
   assert.deepEqual(statuses, [200, 200, 500, 200, 200, 200, 200])
   assert.deepEqual(
     ports.map(port => [...new Set(ports)].indexOf(port)),
-    [0, 0, 0, 1, 1, 2, 3]
+    [0, 0, 0, 0, 0, 1, 2]
   )
 })
 

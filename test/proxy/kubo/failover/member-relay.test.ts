@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { type Duplex, duplexPair } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { MemberResponse, memberConnection } from '../../../../proxy/kubo/failover/member-response.ts'
-import { relayedHead } from '../../../../proxy/kubo/failover/relayed-request.ts'
+import { relayHeaders } from '../../../../proxy/kubo/failover/relayed-request.ts'
 import type { FailoverApi } from '../../../../src/api/proxy-failover.ts'
+import { HttpConnections } from '../../../../src/runtime/http-connections.ts'
 import { archiveOf } from '../../../support/archives.ts'
 import { call, clusterOf, openTestIpfsProxy, type Scripted, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { testCluster } from '../../../support/test-cluster.ts'
@@ -66,8 +66,8 @@ test('a member takes no call that is about its node', async () => {
   for (const path of ['cat?arg=x', 'config/show', 'refs/local', 'pin/rm?arg=x', 'add?nocopy', 'add?to-files=/x']) {
     const [near, far] = duplexPair()
     accept(far)
-    near.write(relayedHead(`/api/v0/${path}`, [], { address: '' }))
-    using response = new MemberResponse(memberConnection(near), { onContinue() {}, signal: new AbortController().signal })
+    using connections = new HttpConnections(() => near, { count: 0, ms: 1 })
+    using response = connections.send({ method: 'POST', path: `/api/v0/${path}`, headers: relayHeaders({ address: '' }) })
     assert.equal((await response.head()).status, path === 'cat?arg=x' ? 200 : 403, path)
   }
 })

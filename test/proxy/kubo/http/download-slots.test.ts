@@ -3,7 +3,6 @@ import { connect } from 'node:net'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { DownloadSlots } from '../../../../proxy/kubo/http/download-slots.ts'
-import type { PassPermit } from '../../../../proxy/kubo/http/pass-through.ts'
 import { clusterOf, openTestIpfsProxy, ScriptedKubo } from '../../../support/ipfs-proxy.ts'
 import { testCluster } from '../../../support/test-cluster.ts'
 import { until } from '../../../support/until.ts'
@@ -12,7 +11,7 @@ test('sixteen downloads start at once, clients take turns, and one that leaves t
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const slots = new DownloadSlots()
   const started: string[] = []
-  const permits: PassPermit[] = []
+  const permits: Awaited<ReturnType<DownloadSlots['take']>>[] = []
   const take = (client: string, { signal } = new AbortController()) =>
     void slots.take(client, signal).then(permit => permit && started.push(client) && permits.push(permit))
   const leaving = new AbortController()

@@ -1,34 +1,33 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { connect, createServer, type Socket } from 'node:net'
+import { createServer, type ServerResponse } from 'node:http'
+import { connect } from 'node:net'
 import { test } from 'node:test'
 import { CommandAnswer, goJson, sendFailure, sendText } from '../../../../proxy/kubo/commands/command-answer.ts'
 import { ResponseWriter } from '../../../../proxy/kubo/http/response-writer.ts'
 import { ClusterError } from '../../../../src/errors.ts'
 
 /** A response on a real connection, and what its client has got when it ends. */
-async function replyTo(act: (response: ResponseWriter) => Promise<void> | void, { isHttp10 = false, isLast = false, isRead = true } = {}) {
-  const ends: boolean[] = []
+async function replyTo(act: (response: ResponseWriter) => Promise<void> | void, { isHttp10 = false, mustClose = false } = {}) {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   const client = connect((server.address() as { port: number }).port, '127.0.0.1')
-  const [socket] = (await once(server, 'connection')) as [Socket]
+  client.write(`POST / HTTP/1.${isHttp10 ? 0 : 1}\r\nHost: a\r\n\r\n`)
+  const [, response] = (await once(server, 'request')) as [unknown, ServerResponse]
   let got = ''
   let isReset = false
   client.on('data', chunk => (got += chunk.toString('latin1')))
   client.on('error', () => (isReset = true))
-  const onEnd = (mustClose: boolean) => {
-    ends.push(mustClose)
-    if (!socket.destroyed) socket.end()
-  }
-  await act(new ResponseWriter({ client: socket, isHttp10, isLast, isBodyRead: () => isRead, onEnd }))
+  // Otherwise the server must close the connection by itself.
+  if (!isHttp10 && !mustClose) response.once('finish', () => client.end())
+  await act(new ResponseWriter(response, { mustClose: () => mustClose }))
   if (!client.closed) await once(client, 'close').catch(() => {})
   server.close()
-  return { got: got.replace(/Date: [^\r]*\r\n/, ''), ends, isReset }
+  return { got: got.replace(/Date: [^\r]*\r\n/, ''), isReset }
 }
 
 test('a whole answer: headers by name, then the length, and the connection goes on', async () => {
-  const { got, ends } = await replyTo(response =>
+  const { got } = await replyTo(response =>
     response.send(
       200,
       [
@@ -39,35 +38,31 @@ test('a whole answer: headers by name, then the length, and the connection goes 
     )
   )
   assert.equal(got, 'HTTP/1.1 200 OK\r\nA: b\r\nVary: Origin\r\nContent-Length: 2\r\n\r\nxy')
-  assert.deepEqual(ends, [false])
 })
 
 test('bit by bit: chunks, and trailers whose text is UTF-8 without line breaks', async () => {
-  const { got, ends } = await replyTo(response => {
+  const { got } = await replyTo(response => {
     response.begin(200, [['Trailer', 'X']])
     response.write('é')
     response.write('')
     response.end([['X', 'y']])
   })
   assert.equal(got, 'HTTP/1.1 200 OK\r\nTrailer: X\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nÃ©\r\n0\r\nX: y\r\n\r\n')
-  assert.deepEqual(ends, [false])
 })
 
 test('an HTTP/1.0 client gets neither chunks nor trailers, and the end of the connection', async () => {
   const act = (response: ResponseWriter) => {
-    response.begin(200, [])
+    response.begin(200, [['Trailer', 'X']])
     response.write('x')
-    response.end([['X', 'y']])
+    response.end()
   }
-  const { got, ends } = await replyTo(act, { isHttp10: true, isLast: true })
-  assert.equal(got, 'HTTP/1.0 200 OK\r\n\r\nx')
-  assert.deepEqual(ends, [true])
+  const { got } = await replyTo(act, { isHttp10: true })
+  assert.equal(got, 'HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nx')
 })
 
 test('behind a body that nobody read nothing can follow', async () => {
-  const { got, ends } = await replyTo(response => response.send(400, [], ''), { isRead: false })
-  assert.equal(got, 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n')
-  assert.deepEqual(ends, [true])
+  const { got } = await replyTo(response => response.send(400, [], ''), { mustClose: true })
+  assert.equal(got, 'HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n')
 })
 
 // Evidence for: IPFS proxy, `pin/ls`
@@ -113,7 +108,7 @@ test('an HTTP/1.0 client that cannot read a trailer gets what there is, and is c
     await answer.write(goJson({ a: 1 }))
     answer.fail(new Error('late'))
   }
-  const { got, isReset } = await replyTo(act, { isHttp10: true, isLast: true })
+  const { got, isReset } = await replyTo(act, { isHttp10: true })
   assert.match(got, /\r\n\r\n\{"a":1\}\n$/)
   assert.ok(isReset)
 })

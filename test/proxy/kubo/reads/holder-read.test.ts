@@ -1,11 +1,11 @@
 /** The long waits of a relayed read. `read-router.test.ts` has the rest, over real connections. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MemberResponse } from '../../../../proxy/kubo/failover/member-response.ts'
-import type { Exchange } from '../../../../proxy/kubo/http/connection.ts'
+import type { Exchange } from '../../../../proxy/kubo/http/exchange.ts'
 import type { Continuation } from '../../../../proxy/kubo/reads/content-read.ts'
 import { HolderRead, ownKubo } from '../../../../proxy/kubo/reads/holder-read.ts'
 import { ReadTimeout } from '../../../../proxy/kubo/reads/read-timeout.ts'
+import type { HttpCall } from '../../../../src/runtime/http-call.ts'
 import type { PeerId } from '../../../../src/types.ts'
 import { VirtualTime } from '../../../support/virtual-time.ts'
 
@@ -14,17 +14,17 @@ type Script = readonly (string | number)[]
 
 const day = 86_400
 
-function answerOf(script: Script, trailers = '') {
+function answerOf(script: Script, trailers: readonly string[] = []) {
   async function* content() {
     for (const step of script)
       if (typeof step === 'string') yield Buffer.from(step)
       else await new Promise(resolve => setTimeout(resolve, step * 1_000))
   }
-  return { head: async () => ({ status: 200, text: '' }), content, trailers, [Symbol.dispose]() {} } as unknown as MemberResponse
+  return { head: async () => ({ status: 200, headers: [] }), content, trailers, [Symbol.dispose]() {} } as unknown as HttpCall
 }
 
 interface Read {
-  readonly holder: () => MemberResponse
+  readonly holder: () => HttpCall
   readonly own?: Script
   readonly continuation?: Continuation
   readonly timeoutMs?: number
@@ -41,16 +41,15 @@ async function read({ holder, own = [day], continuation = 'bytes', timeoutMs }: 
   let text = ''
   const response = {
     begin() {},
-    writeBytes: (bytes: Buffer) => Boolean((text += bytes)),
+    write: (bytes: Buffer) => Boolean((text += bytes)),
     end: (trailers: string[][] = []) => (text += `<end${trailers.map(([, value]) => ` ${value}`).join('')}>`),
     abort: () => (text += '<broken>')
   }
-  const serve = (await new HolderRead(parts, options).begin(signal)) ?? assert.fail()
-  await serve({ response, signal } as unknown as Exchange)
+  assert.ok(await new HolderRead(parts, options).serve({ response, signal } as unknown as Exchange))
   return [text, Math.round((performance.now() - beganMs) / 1_000)]
 }
 
-const failing = () => answerOf(['a'], 'X-Stream-Error: bad block')
+const failing = () => answerOf(['a'], ['X-Stream-Error', 'bad block'])
 
 test("after a holder's error, this Kubo gets two minutes for each block, or the rest of the timeout, and then the error stands", async () => {
   assert.deepEqual(await read({ holder: failing, own: [100, 'a', 100, 'b'] }), ['ab<end>', 200])

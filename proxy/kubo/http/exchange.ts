@@ -1,0 +1,20 @@
+/** A request at the IPFS proxy, with its response. */
+import type { RequestHead } from './head.ts'
+import type { ResponseWriter } from './response-writer.ts'
+
+export interface Exchange {
+  readonly head: RequestHead
+  readonly response: ResponseWriter
+  /** Remote address of the client; `undefined` on a Unix socket. */
+  readonly address: string | undefined
+  /** Aborts when the client leaves or closes its sending side, and when the request has been served. */
+  readonly signal: AbortSignal
+  /**
+   * Reads the body, which is possible once. A client that waits for `100 Continue` gets it at the first read.
+   * @throws ClusterError `invalid` if the body breaks off
+   */
+  body(): AsyncIterable<Buffer>
+}
+
+/** Writes the response to a request. */
+export type Serve = (exchange: Exchange) => Promise<void>

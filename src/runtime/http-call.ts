@@ -1,0 +1,218 @@
+/** One HTTP request and its response, on a connection of `http-connections.ts`. The response is read no faster than it is used. */
+import type { Duplex } from 'node:stream'
+import type { Dispatcher } from 'undici'
+
+export interface HttpRequest {
+  readonly method: string
+  /** With the query. It is sent as it is. */
+  readonly path: string
+  /** Names and values alternate; bytes as Latin-1. */
+  readonly headers: readonly string[]
+  /** It is sent in chunks, unless the headers state its length. If it throws, the request is cut off: see {@link HttpCall.cutOff}. */
+  readonly body?: AsyncIterable<Uint8Array | string> | undefined
+}
+
+export interface ResponseHead {
+  readonly status: number
+  readonly statusText: string
+  /** Names and values alternate, in the server's order and spelling; bytes as Latin-1. */
+  readonly headers: readonly string[]
+}
+
+export interface HttpConnection {
+  readonly client: Pick<Dispatcher, 'dispatch'>
+  /** The socket that the client has opened last. */
+  readonly socket: Duplex | undefined
+  /** Called once, when the call has ended. @param isReusable whether the connection can carry another request */
+  release(isReusable: boolean): void
+}
+
+/** A line that is no chunk size. It makes the reader of a chunked body fail. */
+export const brokenChunk = 'x\r\n'
+
+/** The connection is paused once this much waits for a reader that is busy. */
+const waitingBytesMax = 64 << 10
+/** One object for all calls, because creating an error takes longer than a small call. */
+const disposed = new Error('the response is no longer needed')
+
+/** Disposing of a call that is not complete closes its connection, which ends the work of the server. */
+export class HttpCall implements Disposable {
+  /** Names and values alternate. They are known once the response is complete. */
+  trailers: readonly string[] = []
+  readonly #connection: HttpConnection
+  readonly #signal: AbortSignal | undefined
+  readonly #onAbort = (): void => this.abort(this.#signal?.reason)
+  readonly #isChunked: boolean
+  #controller: Dispatcher.DispatchController | undefined
+  #request: 'unsent' | 'begun' | 'sent' | 'cut off' = 'unsent'
+  #isHalfClosed = false
+  #head: ResponseHead | undefined
+  #pieces: Buffer[] = []
+  #waitingBytes = 0
+  #outcome: 'complete' | { readonly error: unknown } | undefined
+  /** Exists while a reader waits. */
+  #changed: PromiseWithResolvers<void> | undefined
+
+  /** @param signal aborts the call at any time */
+  constructor(connection: HttpConnection, { method, path, headers, body }: HttpRequest, signal: AbortSignal | undefined) {
+    this.#connection = connection
+    this.#signal = signal
+    this.#isChunked = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')
+    if (signal?.aborted) {
+      this.abort(signal.reason)
+      return
+    }
+    signal?.addEventListener('abort', this.#onAbort)
+    // undici's types lack async iterables and read-only lists. Without `reset`, it would close the connection after each HEAD request.
+    const options = { method, path, headers, body: body && this.#send(body), reset: false } as unknown as Dispatcher.DispatchOptions
+    connection.client.dispatch(options, this.#handler())
+  }
+
+  /** Whether the whole response has arrived. Some of it may not have been read yet. */
+  get isComplete(): boolean {
+    return this.#outcome === 'complete'
+  }
+
+  /** @throws the error of the connection, or the reason for an abort */
+  async head(): Promise<ResponseHead> {
+    while (this.#head === undefined) await this.#nextChange()
+    return this.#head
+  }
+
+  /**
+   * The bytes of the body that have arrived since the last read, or `undefined` at its end.
+   * @throws as {@link head}, but only after all bytes that arrived before the error were read
+   */
+  async read(): Promise<Buffer | undefined> {
+    while (this.#pieces.length === 0 && !this.isComplete) await this.#nextChange()
+    return this.take()
+  }
+
+  /** As {@link read}, without waiting. Kubo sends chunks of 4 KiB, so the pieces are joined. */
+  take(): Buffer | undefined {
+    const pieces = this.#pieces
+    const bytes = pieces.length > 1 ? Buffer.concat(pieces, this.#waitingBytes) : pieces[0]
+    this.#pieces = []
+    this.#waitingBytes = 0
+    return bytes
+  }
+
+  /** The rest of the body. @throws as {@link read} */
+  async *content(): AsyncGenerator<Buffer, void, undefined> {
+    for (let bytes = await this.read(); bytes !== undefined; bytes = await this.read()) yield bytes
+  }
+
+  /** The rest of the body in one piece. @throws as {@link read}, and if it is longer than `bytesMax` */
+  async bytes(bytesMax: number): Promise<Buffer> {
+    const pieces: Buffer[] = []
+    let length = 0
+    for await (const bytes of this.content()) {
+      length += bytes.length
+      if (length > bytesMax) throw new Error(`the response is larger than ${bytesMax} bytes`)
+      pieces.push(bytes)
+    }
+    return Buffer.concat(pieces)
+  }
+
+  /**
+   * Ends a body that was not sent whole, so that the server fails to read it. Its response is still read. If the connection just ended,
+   * Kubo would take the part of a file for the whole. undici cannot send an invalid body, so this writes to the socket.
+   * @param reason fails the call if the server has got nothing yet
+   */
+  cutOff(reason: unknown): void {
+    if (this.#outcome !== undefined || this.#request === 'sent' || this.#request === 'cut off') return
+    if (this.#request === 'unsent') return this.abort(reason)
+    this.#request = 'cut off'
+    // undici writes the line end of a chunk only with the next chunk.
+    if (this.#isChunked) this.#connection.socket?.write(`\r\n${brokenChunk}`)
+    else this.#connection.socket?.end()
+  }
+
+  /** Closes the sending side of the connection once the request is sent. Kubo then cancels a long command, and still answers a quick one. */
+  halfClose(): void {
+    if (this.#outcome !== undefined) return
+    this.#isHalfClosed = true
+    if (this.#request === 'sent') this.#connection.socket?.end()
+  }
+
+  abort(reason: unknown): void {
+    this.#end({ error: reason })
+  }
+
+  [Symbol.dispose](): void {
+    this.abort(disposed)
+  }
+
+  #handler(): Dispatcher.DispatchHandler {
+    return {
+      onRequestStart: controller => {
+        this.#controller = controller
+      },
+      onRequestSent: () => {
+        this.#request = 'sent'
+        if (this.#isHalfClosed) this.#connection.socket?.end()
+      },
+      onResponseStart: ({ rawHeaders }, status, _headers, statusText = '') => {
+        if (status < 200) return
+        this.#head = { status, statusText, headers: textsOf(rawHeaders) }
+        this.#wake()
+      },
+      onResponseData: (controller, bytes) => {
+        if (bytes.length === 0) return
+        this.#pieces.push(bytes)
+        this.#waitingBytes += bytes.length
+        if (this.#waitingBytes > waitingBytesMax) controller.pause()
+        this.#wake()
+      },
+      onResponseEnd: ({ rawTrailers }) => {
+        this.trailers = textsOf(rawTrailers)
+        this.#end('complete')
+      },
+      onResponseError: (_controller, error) => this.#end({ error })
+    }
+  }
+
+  /** undici would close the connection if the body threw, and would mark the body as whole if it just ended. So a cut-off body does neither. */
+  async *#send(body: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array | string, void, undefined> {
+    const { socket } = this.#connection
+    try {
+      for await (const piece of body) {
+        if (this.#outcome !== undefined || this.#request === 'cut off') break
+        if (piece.length === 0) continue
+        // A small body leaves together with its end. Otherwise Kubo may answer in between, and then closes the connection.
+        socket?.cork()
+        process.nextTick(() => socket?.uncork())
+        this.#request = 'begun'
+        yield piece
+      }
+    } catch (error) {
+      this.cutOff(error)
+    }
+    while (this.#request === 'cut off' && this.#outcome === undefined) await (this.#changed ??= Promise.withResolvers()).promise
+    if (this.#outcome !== undefined) throw disposed
+  }
+
+  async #nextChange(): Promise<void> {
+    if (typeof this.#outcome === 'object') throw this.#outcome.error
+    const { promise } = (this.#changed ??= Promise.withResolvers())
+    if (this.#outcome === undefined) this.#controller?.resume()
+    await promise
+  }
+
+  #wake(): void {
+    this.#changed?.resolve()
+    this.#changed = undefined
+  }
+
+  #end(outcome: 'complete' | { readonly error: unknown }): void {
+    if (this.#outcome !== undefined) return
+    this.#outcome = outcome
+    this.#signal?.removeEventListener('abort', this.#onAbort)
+    this.#connection.release(outcome === 'complete' && this.#request === 'sent' && !this.#isHalfClosed)
+    this.#wake()
+  }
+}
+
+function textsOf(raw: Dispatcher.DispatchController['rawHeaders']): readonly string[] {
+  return Array.isArray(raw) ? raw.map(bytes => bytes.toString('latin1')) : []
+}

@@ -1,0 +1,114 @@
+/** Calls to a real server of Node.js. `test/proxy/gateway/holder-connections.test.ts` has responses that are written byte by byte. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer, type RequestListener } from 'node:http'
+import { type AddressInfo, connect, type Socket } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { HttpConnections } from '../../../src/runtime/http-connections.ts'
+import { until } from '../../support/until.ts'
+
+async function openWorld(listener: RequestListener, { idle = 8 } = {}) {
+  const server = Object.assign(createServer(listener), { httpAllowHalfOpen: true }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const sockets: Socket[] = []
+  const open = () => sockets[sockets.push(connect((server.address() as AddressInfo).port, '127.0.0.1')) - 1] as Socket
+  const connections = new HttpConnections(open, { count: idle, ms: 60_000 })
+  return {
+    server,
+    sockets,
+    post: (body?: AsyncIterable<string>, headers: string[] = []) => connections.send({ method: 'POST', path: '/', headers, body }),
+    [Symbol.dispose]() {
+      connections[Symbol.dispose]()
+      server.close().closeAllConnections()
+    }
+  }
+}
+
+test('calls in turn share a connection, and of a burst only the allowed number stay open', async () => {
+  using world = await openWorld((_, response) => response.end('done'), { idle: 2 })
+  for (let count = 0; count < 3; count++) assert.equal(String(await world.post().bytes(4)), 'done')
+  assert.equal(world.sockets.length, 1)
+  await Promise.all(Array.from({ length: 10 }, () => world.post().bytes(4)))
+  await until('the others are closed', () => world.sockets.filter(({ destroyed }) => !destroyed).length === 2)
+  await assert.rejects(world.post().bytes(3), /larger than 3 bytes/)
+})
+
+test('the response arrives while the body is still being sent', async () => {
+  using world = await openWorld((request, response) => request.pipe(response))
+  const heard = Promise.withResolvers<void>()
+  async function* body() {
+    yield 'one'
+    await heard.promise
+    yield ' two'
+  }
+  using call = world.post(body())
+  assert.equal(String(await call.read()), 'one')
+  heard.resolve()
+  assert.equal(String(await call.bytes(10)), ' two')
+})
+
+for (const [framing, headers] of [
+  ['chunks', []],
+  ['a length', ['Content-Length', '100']]
+] as const)
+  test(`a body with ${framing} that throws never looks whole to the server, whose answer is still read`, async () => {
+    let isWhole = false
+    using world = await openWorld(request => void text(request).then(() => (isWhole = true), String))
+    world.server.on('clientError', (_, socket) => socket.end('HTTP/1.1 400 Broken\r\nContent-Length: 0\r\n\r\n'))
+    async function* body() {
+      yield 'the beginning'
+      throw new Error('no more')
+    }
+    assert.equal((await world.post(body(), [...headers]).head()).statusText, 'Broken')
+    await until('the connection is closed', () => world.sockets[0]?.destroyed === true)
+    assert.equal(isWhole, false)
+  })
+
+test('a body that throws before its first byte fails the call with that error, and the server gets nothing', async () => {
+  using world = await openWorld(() => assert.fail('a request has arrived'))
+  const body = { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(new Error('over the quota')) }) }
+  await assert.rejects(world.post(body).head(), /over the quota/)
+})
+
+test('a response that nobody reads holds the server back, and then arrives whole', async () => {
+  const content = randomBytes(48 << 20)
+  let isSent = false
+  using world = await openWorld((_, response) => response.end(content, () => (isSent = true)))
+  using call = world.post()
+  await call.head()
+  await sleep(200)
+  assert.deepEqual([isSent, (world.sockets[0]?.bytesRead ?? 0) < 1 << 20], [false, true])
+  assert.ok(content.equals(await call.bytes(content.length)))
+})
+
+test('what has arrived before a response breaks off is read before the error', async () => {
+  using world = await openWorld((_, response) => response.write('the reason', () => response.socket?.end('x\r\n')))
+  using call = world.post()
+  await until('the connection has failed', () => world.sockets[0]?.destroyed === true)
+  assert.equal(String(await call.read()), 'the reason')
+  await assert.rejects(call.read())
+})
+
+test('a half-closed call reaches the server whole, gets its response, and leaves no connection', async () => {
+  using world = await openWorld(({ socket }, response) => socket.once('end', () => response.end('canceled')))
+  using call = world.post()
+  call.halfClose()
+  assert.equal(String(await call.bytes(10)), 'canceled')
+  await until('the connection is closed', () => world.sockets[0]?.destroyed === true)
+})
+
+test('disposing of a call closes its connection', async () => {
+  const closed = Promise.withResolvers<void>()
+  using world = await openWorld(({ socket }, response) => {
+    socket.once('end', closed.resolve)
+    response.flushHeaders()
+  })
+  const call = world.post()
+  await call.head()
+  call[Symbol.dispose]()
+  await closed.promise
+  await assert.rejects(call.read(), /no longer needed/)
+})
