@@ -1,6 +1,7 @@
 /** A response of Kubo. If its source fails in the middle of the body, another one continues at the same byte. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { Readable, type Writable } from 'node:stream'
+import { recycle } from '../../src/runtime/chunks.ts'
 import { PacedReader } from '../../src/runtime/paced-reader.ts'
 import type { BufferedAnswer } from './buffered-answer.ts'
 import type { Source, SourceKind } from './kubo-gateways.ts'
@@ -76,14 +77,14 @@ export class StreamedAnswer extends Readable {
     else signal.addEventListener('abort', this.#abort)
   }
 
-  /** As `pipe`, but it pauses only if the destination has really fallen behind. */
+  /** As `pipe`, for a destination that keeps no chunk once it has written it, such as a client's response. The chunks are used again. */
   sendTo(destination: Writable): void {
     destination.on('drain', () => this.resume())
     this.once('end', () => destination.end())
     this.on('data', chunk => {
       // A response would send it in the next tick, and ask for a pause until then.
       destination.cork()
-      const hasRoom = destination.write(chunk)
+      const hasRoom = destination.write(chunk, () => recycle(chunk))
       destination.uncork()
       if (!hasRoom && destination.writableLength > 0) this.pause()
     })

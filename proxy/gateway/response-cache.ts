@@ -3,7 +3,7 @@
  * the version of a name, the pin and the deny rules are checked for a hit as for a miss, so no change of them has to reach the cache.
  */
 import { crc32 } from 'node:zlib'
-import { chunkBytes } from '../../src/runtime/chunks.ts'
+import { chunkBytes, recycle } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { unlessAborted } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -134,6 +134,7 @@ async function buffered(answer: Answer, length: number): Promise<BufferedRespons
     for await (const chunk of answer) {
       body.set(chunk, received)
       received += chunk.length
+      recycle(chunk)
     }
   } catch {
     throw brokenOff()

@@ -4,7 +4,6 @@
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
-import type { Socket } from 'node:net'
 import type { Access, Caller, ClusterApi } from '../../src/api/cluster-api.ts'
 import type { ReturnLevel } from '../../src/api/copy-levels.ts'
 import { tokenIn } from '../../src/api/customers.ts'
@@ -42,7 +41,7 @@ import { outageWorker } from './failover/outages.ts'
 import { layoutCondition, otherLayoutStatus, type Relay, relayableCall, relayOf } from './failover/relayed-request.ts'
 import { ReplayableExchange } from './failover/replayable-exchange.ts'
 import { DownloadSlots, downloadCommands } from './http/download-slots.ts'
-import type { Exchange, Serve } from './http/exchange.ts'
+import type { ClientExchange, Exchange, Serve } from './http/exchange.ts'
 import { hasBody, headerOf, headerPairs, type RequestHead, valuesOf } from './http/head.ts'
 import { type PassListener, passThrough } from './http/pass-through.ts'
 import { RpcServer } from './http/rpc-server.ts'
@@ -152,8 +151,6 @@ class IpfsProxy implements OpenServer {
   readonly #downloads = new DownloadSlots()
   readonly #subscriptions = new DisposableStack()
   readonly #servers: RpcServer[] = []
-  /** For each running call: a check that closes its connection if its caller has lost its access. */
-  readonly #revocationChecks = new Map<RequestHead, () => void>()
 
   constructor({ api, access, content, failover: cluster, uploads, log, metrics }: IpfsProxyParts, settings: IpfsProxySettings) {
     const clock = systemClock
@@ -189,13 +186,13 @@ class IpfsProxy implements OpenServer {
   async start(): Promise<void> {
     await this.#startFailover(this.#cluster)
     for (const address of this.#settings.listen) {
-      const { server } = this.#newServer((exchange, socket) => this.#serveClient(exchange, socket))
+      const { server } = this.#newServer(exchange => this.#serveClient(exchange))
       this.addresses.push(await listen(server, address, 'api.ipfsproxy.listen_multiaddress', this.#settings.listen))
     }
     this.#tasks.spawn(systemClock, this.#unreplicated.worker, this.#runner.gate.worker)
     // A call such as `log/tail` or an upload can last for ever.
     const endRevoked = (): void => {
-      for (const check of this.#revocationChecks.values()) check()
+      for (const server of this.#servers) server.closeRevoked()
     }
     this.#subscriptions.use(setInterval(endRevoked, revocationCheckMs).unref())
   }
@@ -232,15 +229,10 @@ class IpfsProxy implements OpenServer {
     this.#upstream[Symbol.dispose]()
   }
 
-  async #serveClient(exchange: Exchange, socket: Socket): Promise<void> {
-    const { head } = exchange
-    const ports: Ports = { proxy: socket.localPort ?? null, kubo: this.#upstream.port }
-    try {
-      const serve = (await this.#refusalOfStranger(head, socket, ports)) ?? this.#decide(head, socket, ports)
-      await serve(exchange)
-    } finally {
-      this.#revocationChecks.delete(head)
-    }
+  async #serveClient(exchange: ClientExchange): Promise<void> {
+    const ports: Ports = { proxy: exchange.socket.localPort ?? null, kubo: this.#upstream.port }
+    const serve = (await this.#refusalOfStranger(exchange, ports)) ?? this.#decide(exchange, ports)
+    await serve(exchange)
   }
 
   /**
@@ -248,7 +240,8 @@ class IpfsProxy implements OpenServer {
    * checks that, and it may have restarted with other settings, so it is asked.
    * @returns `undefined` if the request may go on
    */
-  async #refusalOfStranger({ method, target, headers }: RequestHead, socket: Socket, ports: Ports): Promise<Serve | undefined> {
+  async #refusalOfStranger({ head, socket }: ClientExchange, ports: Ports): Promise<Serve | undefined> {
+    const { method, target, headers } = head
     const authorization = headerOf(headers, 'authorization')
     // In these cases `#decide` checks a login.
     if (this.#secrets.isOn || this.#isTokenRequired || tokenIn(authorization) !== undefined) return undefined
@@ -279,8 +272,8 @@ class IpfsProxy implements OpenServer {
     return refuse(403, reason)
   }
 
-  #decide(head: RequestHead, socket: Socket, ports: Ports): Serve {
-    const address = socket.remoteAddress ?? ''
+  #decide(exchange: ClientExchange, ports: Ports): Serve {
+    const { head, address = '' } = exchange
     const path = requestPathOf(head.target)
     const refusal = this.#hostRefusal(head)
     if (refusal !== undefined) return this.#refusePage(refusal)
@@ -288,8 +281,7 @@ class IpfsProxy implements OpenServer {
     if (caller instanceof ClusterError) return this.#denyToken(caller)
     const denial = caller === undefined ? this.#checkSecret(head, path) : undefined
     if (denial !== undefined) return denial
-    const isRevoked = caller?.isRevoked ?? (() => this.#isTokenRequired && !this.#secrets.isOn)
-    this.#revocationChecks.set(head, () => isRevoked() && socket.destroy())
+    exchange.isRevoked = caller?.isRevoked ?? (() => this.#isTokenRequired && !this.#secrets.isOn)
     const client = { path, ports, caller, address }
     // A token may use these commands for names of the cluster, although it may not pass them to Kubo.
     const named = path === undefined ? undefined : this.#nameCall(head, path, caller)
@@ -427,7 +419,7 @@ class IpfsProxy implements OpenServer {
     if (own === undefined) return
     // A read with a permit may wait for the network, and would keep a slot without using Kubo.
     const needsSlot = own.permit === undefined && downloadCommands.includes(read.command)
-    using permit = needsSlot ? await this.#downloads.take(caller?.prefix || address, exchange.signal) : own.permit
+    using permit = needsSlot ? await this.#downloads.take(caller?.prefix || address, exchange) : own.permit
     await this.#pass(exchange, own.head, client, [listener, permit ?? {}])
   }
 

@@ -83,6 +83,18 @@ export function blockBuffer(length: number): Buffer {
   return buffer.subarray(0, length)
 }
 
+/** As `Buffer.concat`. The result belongs to the caller, who may {@link recycle} it. */
+export function joined(pieces: readonly Buffer[], length: number): Buffer {
+  if (length < pooledBytesMin) return Buffer.concat(pieces, length)
+  const buffer = blockBuffer(Math.max(length, blockStepBytes))
+  let at = 0
+  for (const piece of pieces) {
+    buffer.set(piece, at)
+    at += piece.length
+  }
+  return buffer.subarray(0, length)
+}
+
 /** Call when nothing will read `chunk` again. Any buffer may be given. A chunk that is not recycled is left to the garbage collector. */
 export function recycle(chunk: Uint8Array): void {
   const buffer = lent.get(chunk.buffer)

@@ -1,6 +1,7 @@
 /** One HTTP request and its response, on a connection of `http-connections.ts`. The response is read no faster than it is used. */
 import type { Duplex } from 'node:stream'
 import type { Dispatcher } from 'undici'
+import { joined } from './chunks.ts'
 
 export interface HttpRequest {
   readonly method: string
@@ -10,6 +11,8 @@ export interface HttpRequest {
   readonly headers: readonly string[]
   /** It is sent in chunks, unless the headers state its length. If it throws, the request is cut off: see {@link HttpCall.cutOff}. */
   readonly body?: AsyncIterable<Uint8Array | string> | undefined
+  /** Until its response begins, `HttpConnections.failWaiting` ends the call. */
+  readonly endsWithOutage?: boolean
 }
 
 export interface ResponseHead {
@@ -43,6 +46,7 @@ export class HttpCall implements Disposable {
   readonly #signal: AbortSignal | undefined
   readonly #onAbort = (): void => this.abort(this.#signal?.reason)
   readonly #isChunked: boolean
+  readonly #endsWithOutage: boolean
   #controller: Dispatcher.DispatchController | undefined
   #request: 'unsent' | 'begun' | 'sent' | 'cut off' = 'unsent'
   #isHalfClosed = false
@@ -54,10 +58,15 @@ export class HttpCall implements Disposable {
   #changed: PromiseWithResolvers<void> | undefined
 
   /** @param signal aborts the call at any time */
-  constructor(connection: HttpConnection, { method, path, headers, body }: HttpRequest, signal: AbortSignal | undefined) {
+  constructor(
+    connection: HttpConnection,
+    { method, path, headers, body, endsWithOutage = false }: HttpRequest,
+    signal: AbortSignal | undefined
+  ) {
     this.#connection = connection
+    this.#endsWithOutage = endsWithOutage
     this.#signal = signal
-    this.#isChunked = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')
+    this.#isChunked = body !== undefined && !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'content-length')
     if (signal?.aborted) {
       this.abort(signal.reason)
       return
@@ -80,7 +89,7 @@ export class HttpCall implements Disposable {
   }
 
   /**
-   * The bytes of the body that have arrived since the last read, or `undefined` at its end.
+   * The bytes of the body that have arrived since the last read, or `undefined` at its end. The caller may `recycle` them.
    * @throws as {@link head}, but only after all bytes that arrived before the error were read
    */
   async read(): Promise<Buffer | undefined> {
@@ -90,8 +99,8 @@ export class HttpCall implements Disposable {
 
   /** As {@link read}, without waiting. Kubo sends chunks of 4 KiB, so the pieces are joined. */
   take(): Buffer | undefined {
-    const pieces = this.#pieces
-    const bytes = pieces.length > 1 ? Buffer.concat(pieces, this.#waitingBytes) : pieces[0]
+    // A single piece is copied too, because it shares its memory with bytes that are not parsed yet.
+    const bytes = this.#pieces.length > 0 ? joined(this.#pieces, this.#waitingBytes) : undefined
     this.#pieces = []
     this.#waitingBytes = 0
     return bytes
@@ -133,6 +142,11 @@ export class HttpCall implements Disposable {
     if (this.#outcome !== undefined) return
     this.#isHalfClosed = true
     if (this.#request === 'sent') this.#connection.socket?.end()
+  }
+
+  /** A response that has begun outlasts an outage, and goes on if the server does. */
+  onOutage(reason: unknown): void {
+    if (this.#endsWithOutage && this.#head === undefined) this.abort(reason)
   }
 
   abort(reason: unknown): void {

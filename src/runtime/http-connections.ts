@@ -39,7 +39,14 @@ export class HttpConnections implements Disposable {
 
   /** @param signal aborts the call at any time */
   send(request: HttpRequest, signal?: AbortSignal): HttpCall {
-    return new HttpCall(this.#idle.pop() ?? this.#open(), request, signal)
+    const connection = this.#idle.pop() ?? this.#open()
+    connection.call = new HttpCall(connection, request, signal)
+    return connection.call
+  }
+
+  /** Tells the calls that the server is down. */
+  failWaiting(reason: unknown): void {
+    for (const { call } of this.#all) call?.onOutage(reason)
   }
 
   /** Fails the running calls. */
@@ -50,6 +57,7 @@ export class HttpConnections implements Disposable {
 
   #open(): Connection {
     const connection: Connection = new Connection(this.#connect, this.#limits, isReusable => {
+      connection.call = undefined
       if (isReusable && this.#idle.length < this.#limits.count) return void this.#idle.push(connection)
       this.#all.delete(connection)
       // This may run inside undici's parser, which must not be destroyed from there.
@@ -65,6 +73,7 @@ class Connection implements HttpConnection {
   readonly client: Client
   readonly release: HttpConnection['release']
   socket: Duplex | undefined
+  call: HttpCall | undefined
 
   constructor(connect: Connect, { ms }: IdleLimits, release: HttpConnection['release']) {
     const connector: buildConnector.connector = (_target, onConnected) =>

@@ -135,7 +135,7 @@ export class MemberRelay implements Disposable {
     const uploaded = call.isUpload ? new NamedCids(cid => uploads.onUploaded(cid)) : undefined
     for await (const bytes of answer.content()) {
       uploaded?.read(bytes)
-      if (!response.write(bytes)) await response.drained()
+      if (!response.forward(bytes)) await response.drained()
     }
     // The client's next call may be `pin/ls`, which this peer answers. The pins are agreed, whether or not this succeeds.
     if (call.isUpload) await cluster.readBarrier({ signal: deadline(barrierMs, signal) }).catch(() => {})

@@ -17,6 +17,7 @@ export class ReplayableExchange implements Exchange, Disposable {
   readonly response: Exchange['response']
   readonly address: Exchange['address']
   readonly signal: AbortSignal
+  readonly onCancel: Exchange['onCancel']
   readonly #source: AsyncIterator<Buffer>
   /** The body so far. Once a part has been dropped, only what the reader has yet to take. */
   #pieces: Buffer[] = []
@@ -33,6 +34,7 @@ export class ReplayableExchange implements Exchange, Disposable {
     this.response = exchange.response
     this.address = exchange.address
     this.signal = exchange.signal
+    this.onCancel = listener => exchange.onCancel(listener)
   }
 
   get canRewind(): boolean {

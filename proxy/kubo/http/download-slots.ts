@@ -2,6 +2,7 @@
  * Limits how many downloads start at once. At the start of each, Kubo reads some 10 MB at full speed, until the buffers on the way to the
  * client are full. Hundreds of such starts leave it no time for uploads and heartbeats, although a stalled download then needs none.
  */
+import type { Exchange } from './exchange.ts'
 import type { PassListener } from './pass-through.ts'
 
 type Slot = PassListener & Disposable
@@ -20,11 +21,12 @@ export class DownloadSlots {
 
   /**
    * Waits for a slot, which is free again once the download has ended or has to wait for its client.
-   * @returns `undefined` if `signal` aborts first
+   * @returns `undefined` if the client leaves while it waits
    */
-  take(client: string, signal: AbortSignal): Promise<Slot | undefined> {
-    if (signal.aborted) return Promise.resolve(undefined)
+  take(client: string, exchange: Pick<Exchange, 'signal'>): Promise<Slot | undefined> {
     if (this.#taken < slotsMax) return Promise.resolve(this.#newSlot())
+    const { signal } = exchange
+    if (signal.aborted) return Promise.resolve(undefined)
     const { promise, resolve } = Promise.withResolvers<Slot | undefined>()
     const queue = this.#waiting.get(client) ?? new Set()
     const start = (): void => {
@@ -54,6 +56,7 @@ export class DownloadSlots {
   }
 
   #startNext(): void {
+    if (this.#waiting.size === 0) return
     const [[client, queue] = []] = this.#waiting
     const [start] = queue ?? []
     if (client === undefined || queue === undefined || start === undefined) return

@@ -3,7 +3,6 @@
  * refusals, progress lines, trailers and endless streams reach the client as Kubo sends them.
  */
 import type { ClusterError } from '../../../src/errors.ts'
-import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
 import type { Exchange } from './exchange.ts'
 import { endToEndHeaders, type Header, hasBody, headerOf, type RequestHead, streamErrorOf } from './head.ts'
 import type { Upstream } from './upstream.ts'
@@ -16,7 +15,7 @@ export interface PassListener {
   readonly onSent?: () => void
   /** Called whenever the response has to wait for the client. */
   readonly onBackpressure?: () => void
-  /** Gets the body of the response. */
+  /** Gets the body of the response. `bytes` are valid only during the call. */
   readonly onContent?: (bytes: Buffer) => void
   /** Called when Kubo has been silent for a while, although the client reads. */
   readonly onStall?: () => void
@@ -35,7 +34,7 @@ export interface PassedRequest {
 }
 
 interface PassOptions extends PassedRequest {
-  readonly upstream: Pick<Upstream, 'send' | 'onOutage' | 'unreachable'>
+  readonly upstream: Pick<Upstream, 'send' | 'unreachable'>
   readonly listeners: readonly PassListener[]
 }
 
@@ -45,23 +44,23 @@ const stallMs = 3_000
 /** @returns why Kubo has not answered. Nothing is written to the client then */
 export async function passThrough(exchange: Exchange, options: PassOptions): Promise<ClusterError | undefined> {
   const { head, upstream, listeners } = options
-  const { response, signal } = exchange
+  const { response } = exchange
   for (const listener of listeners) listener.onSent?.()
   const body = hasBody(exchange.head) ? exchange.body() : undefined
-  using call = upstream.send({ method: head.method, path: head.target, headers: head.headers, body })
+  using call = upstream.send({ method: head.method, path: head.target, headers: head.headers, body, endsWithOutage: true })
   // A client that has only closed its sending side may still read, so Kubo decides what becomes of its call.
-  whenAborted(signal, () => (response.isOver ? call.abort(signal.reason) : call.halfClose()))
+  exchange.onCancel(reason => (response.isOver ? call.abort(reason) : call.halfClose()))
   for (const { signal } of listeners) if (signal) whenAborted(signal, () => call.abort(signal.reason))
   let isWaitingForClient = false
   using stall = setTimeout(() => {
     if (!isWaitingForClient) for (const listener of listeners) listener.onStall?.()
   }, stallMs)
   try {
-    const { status, headers } = await headUnlessDown(call, upstream)
+    const { status, headers } = await call.head()
     response.begin(status, options.toClient(endToEndHeaders(headers)), { length: headerOf(headers, 'content-length') })
     for (let bytes = await call.read(); bytes !== undefined; bytes = await call.read()) {
       for (const listener of listeners) listener.onContent?.(bytes)
-      isWaitingForClient = !response.write(bytes)
+      isWaitingForClient = !response.forward(bytes)
       if (isWaitingForClient) {
         for (const listener of listeners) listener.onBackpressure?.()
         await response.drained()
@@ -77,12 +76,6 @@ export async function passThrough(exchange: Exchange, options: PassOptions): Pro
     response.abort()
   }
   return undefined
-}
-
-/** A response that has begun outlasts an outage, and goes on if Kubo does. */
-async function headUnlessDown(call: HttpCall, upstream: PassOptions['upstream']): Promise<ResponseHead> {
-  using _subscription = upstream.onOutage(outage => call.abort(outage))
-  return await call.head()
 }
 
 function outcomeOf(status: number, trailers: readonly string[]): Outcome {

@@ -5,6 +5,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Reader } from '../../../src/api/call-options.ts'
+import { recycle } from '../../../src/runtime/chunks.ts'
 import { brokenChunk } from '../../../src/runtime/http-call.ts'
 import { closeLingering, lingerAfterResponse, resetLater } from '../../http/closing.ts'
 import { SocketReader, waitForDrain } from '../../http/reader.ts'
@@ -70,15 +71,23 @@ export class ResponseWriter {
     // The head leaves in one packet with whatever is written in this tick.
     response.cork()
     process.nextTick(() => this.#uncork())
-    response.writeHead(status, sent.flat()).flushHeaders()
+    response.writeHead(status, sent as [string, string][]).flushHeaders() // Node only reads them
   }
 
-  /** @param content must not be changed afterwards @returns `false` if the client is slower, so the caller should wait for {@link drained} */
-  write(content: Buffer | string): boolean {
-    if (this.isOver || content.length === 0 || this.#response.write(content)) return true
+  /**
+   * @param content must not be changed before `onSent` is called
+   * @returns `false` if the client is slower, so the caller should wait for {@link drained}
+   */
+  write(content: Buffer | string, onSent?: () => void): boolean {
+    if (this.isOver || content.length === 0 || this.#response.write(content, onSent)) return true
     // Node holds back what is written until the end of the tick, and so asks for a pause after every large piece.
     this.#uncork()
     return this.#socket.writableLength === 0
+  }
+
+  /** As {@link write}, for a piece of an `HttpCall` that nothing else refers to. Its memory is used again. */
+  forward(bytes: Buffer): boolean {
+    return this.write(bytes, () => recycle(bytes))
   }
 
   /** Resolves when the socket accepts more, or the client has left. */

@@ -10,7 +10,7 @@ import type { Log } from '../../../src/runtime/log.ts'
 import { closeLingering } from '../../http/closing.ts'
 import { logOf, requestLog } from '../../http/request-log.ts'
 import { EscapedSocket, hasUnescapedTarget } from './escaped-socket.ts'
-import type { Exchange } from './exchange.ts'
+import type { ClientExchange } from './exchange.ts'
 import { hasBody, type RequestHead } from './head.ts'
 import { ResponseWriter } from './response-writer.ts'
 import { withoutAuthority } from './target.ts'
@@ -23,8 +23,7 @@ const waitingMax = 1_000
 /** Kubo's message if a client leaves. It is one object for all calls, because every call ends with it. */
 const canceled = new Error('context canceled')
 
-/** @param socket tells who the client is */
-type ServeClient = (exchange: Exchange, socket: Socket) => Promise<void>
+type ServeClient = (exchange: ClientExchange) => Promise<void>
 
 interface ClientError extends NodeJS.ErrnoException {
   /** The last bytes that were read. */
@@ -82,6 +81,10 @@ export class RpcServer {
     for (const [socket, { requests }] of this.#connections) if (requests === 0 && !socket.writableEnded) socket.destroy()
   }
 
+  closeRevoked(): void {
+    for (const [socket, { current }] of this.#connections) if (current?.isRevoked?.()) socket.destroy()
+  }
+
   destroyAll(): void {
     for (const socket of this.#connections.keys()) socket.destroy()
   }
@@ -113,10 +116,10 @@ export class RpcServer {
   }
 
   async #run(exchange: ServedExchange, connection: Connection): Promise<void> {
-    const { request, socket, head, response } = exchange
+    const { request, head, response } = exchange
     connection.current = exchange
     try {
-      const served = head.target.startsWith('/') ? this.#serve(exchange, socket) : response.send(400, [], `${STATUS_CODES[400]}\n`)
+      const served = head.target.startsWith('/') ? this.#serve(exchange) : response.send(400, [], `${STATUS_CODES[400]}\n`)
       if (request.socket.readableEnded) exchange.cancel()
       await served
     } catch (error) {
@@ -143,16 +146,18 @@ export class RpcServer {
   }
 }
 
-class ServedExchange implements Exchange {
+class ServedExchange implements ClientExchange {
   readonly head: RequestHead
   readonly response: ResponseWriter
   readonly request: IncomingMessage
   readonly rawResponse: ServerResponse
-  /** It has the addresses of the client. */
   readonly socket: Socket
+  isRevoked: ClientExchange['isRevoked']
   readonly #connection: Connection
   readonly #expectsContinue: boolean
-  readonly #canceled = new AbortController()
+  #controller: AbortController | undefined
+  #onCancel: ((reason: Error) => void) | undefined
+  #isCanceled = false
   #hasEnded = false
   #wake: (() => void) | undefined
 
@@ -179,7 +184,14 @@ class ServedExchange implements Exchange {
   }
 
   get signal(): AbortSignal {
-    return this.#canceled.signal
+    this.#controller ??= new AbortController()
+    if (this.#isCanceled) this.#controller.abort(canceled)
+    return this.#controller.signal
+  }
+
+  onCancel(listener: (reason: Error) => void): void {
+    if (this.#isCanceled) listener(canceled)
+    else this.#onCancel = listener
   }
 
   /** The iterator of the request would wait for ever after a parse error, and ending it would destroy the connection before the response. */
@@ -202,7 +214,9 @@ class ServedExchange implements Exchange {
   }
 
   cancel(): void {
-    this.#canceled.abort(canceled)
+    this.#isCanceled = true
+    this.#controller?.abort(canceled)
+    this.#onCancel?.(canceled)
     this.wakeReader()
   }
 

@@ -87,7 +87,9 @@ export class Upstream implements Disposable {
   setState(state: KuboState): void {
     if (state === this.#state) return
     this.#state = state
-    if (state !== 'up') this.#outageListeners.notify(this.outage)
+    if (state === 'up') return
+    this.#connections.failWaiting(this.outage)
+    this.#outageListeners.notify(this.outage)
   }
 
   /** Calls `listener` when an outage begins, until the result is disposed of. */
@@ -170,8 +172,7 @@ export class Upstream implements Disposable {
     const { isProbe, signal } = call
     signal?.throwIfAborted()
     if (this.#state === 'unresponsive' && !isProbe) throw this.outage
-    const answer = this.send(this.#requestOf(command, call), signal)
-    using _subscription = isProbe ? undefined : this.onOutage(outage => answer.abort(outage))
+    const answer = this.send({ ...this.#requestOf(command, call), endsWithOutage: !isProbe }, signal)
     await answer.head()
     return answer
   }

@@ -100,7 +100,7 @@ export class HolderRead {
     if (first.kind === 'error') response.write(first.body)
     let outcome: Outcome = first
     while (outcome?.kind === 'progress' && outcome.bytes.length > 0) {
-      if (!response.write(outcome.bytes)) await response.drained()
+      if (!response.forward(outcome.bytes)) await response.drained()
       outcome = await this.#nextOutcome(signal)
     }
     if (outcome?.kind === 'progress') response.end()

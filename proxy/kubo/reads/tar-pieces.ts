@@ -31,7 +31,8 @@ export class TarPieces {
       pieces.push(piece)
       rest = rest.subarray(piece.bytes.length)
     }
-    this.#held = rest
+    // The memory of the chunk is used again once its pieces are sent.
+    this.#held = Buffer.from(rest)
     return pieces
   }
 

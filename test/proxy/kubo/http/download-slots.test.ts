@@ -13,7 +13,7 @@ test('sixteen downloads start at once, clients take turns, and one that leaves t
   const started: string[] = []
   const permits: Awaited<ReturnType<DownloadSlots['take']>>[] = []
   const take = (client: string, { signal } = new AbortController()) =>
-    void slots.take(client, signal).then(permit => permit && started.push(client) && permits.push(permit))
+    void slots.take(client, { signal }).then(permit => permit && started.push(client) && permits.push(permit))
   const leaving = new AbortController()
   for (let number = 0; number < 20; number++) take('a')
   take('gone', leaving)

@@ -52,7 +52,7 @@ test('unescaped UTF-8 in a target is read, also after another request and in two
 
 // A caller without an address would count as one on a Unix socket, and would need no login.
 test('a request with unescaped UTF-8 has the addresses of its client', async () => {
-  await using client = await openClient(async ({ address, response }, { localAddress, remotePort }) =>
+  await using client = await openClient(async ({ address, response, socket: { localAddress, remotePort } }) =>
     response.send(200, [], `<${address} ${localAddress} ${remotePort}>`)
   )
   await once(client.socket, 'connect')
@@ -70,11 +70,11 @@ test('a request that came in one packet with a refused one is answered, and only
 
 test('pipelined requests run one after another', async () => {
   const steps: string[] = []
-  await using client = await openClient(async (exchange, socket) => {
+  await using client = await openClient(async exchange => {
     steps.push(`begin ${exchange.head.target}`)
     await sleep(20)
     steps.push(`end ${exchange.head.target}`)
-    await echo(exchange, socket)
+    await echo(exchange)
   })
   client.socket.write(post('/a') + post('/b'))
   await client.hears('</b>')
