@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { Readable, type Writable } from 'node:stream'
 import { recycle } from '../../src/runtime/chunks.ts'
 import { PacedReader } from '../../src/runtime/paced-reader.ts'
+import { ContinuedRead } from '../http/continued-read.ts'
 import type { BufferedAnswer } from './buffered-answer.ts'
 import type { Source, SourceKind } from './kubo-gateways.ts'
 import type { KuboRequest, KuboResponse } from './kubo-proxy.ts'
@@ -49,30 +50,29 @@ export class StreamedAnswer extends Readable {
 
   readonly #parts: AnswerParts
   readonly #resumption: Resumption | undefined
+  readonly #read: ContinuedRead<Source>
   /** Gateways that have failed at the current byte. */
   readonly #failed = new Set<Source['gateway']>()
   readonly #abort = () => this.destroy()
-  readonly #pace = new PacedReader({ pause: () => this.#response?.pause(), resume: () => this.#response?.resume() })
-  /** Exists only while another source is asked. */
-  #asking: AbortController | undefined
-  #response: KuboResponse | undefined
-  /** Whether the reader waits for bytes. */
-  #isWanted = false
-  /** Why the last response ended early, until the reader wants more. */
-  #failure: Error | undefined
+  readonly #pace = new PacedReader({ pause: () => (this.#turn = Promise.withResolvers()), resume: () => this.#turn?.resolve() })
+  /** Resolves when the pace allows the next read. */
+  #turn: PromiseWithResolvers<void> | undefined
+  /** The source whose body is being read. */
+  #sender: Source | undefined
 
   constructor(parts: AnswerParts) {
     // Without reading ahead, a client that has stopped reading holds one chunk.
     super({ highWaterMark: 0 })
     const { request, response, source, signal } = parts
     this.#parts = parts
-    this.statusCode = response.statusCode ?? 502
+    this.statusCode = response.statusCode
     this.statusMessage = response.statusMessage
     this.headers = response.headers
     this.rawHeaders = response.rawHeaders
     this.source = source.kind
     this.#resumption = resumptionOf(request, response)
-    this.#readFrom(response, source, chunk => chunk)
+    this.#read = new ContinuedRead({ seeks: this.#resumption?.seeks ?? true })
+    this.#read.ask(source, (_sentBytes, ended) => this.#beginBody(response, source, ended))
     if (signal.aborted) this.destroy()
     else signal.addEventListener('abort', this.#abort)
   }
@@ -91,112 +91,101 @@ export class StreamedAnswer extends Readable {
   }
 
   override _read(): void {
-    this.#isWanted = true
-    if (this.#failure === undefined) this.#pace.release()
-    else void this.#resume(this.#failure)
+    this.#nextChunk().then(
+      chunk => this.push(chunk.length > 0 ? chunk : null),
+      error => this.destroy(error)
+    )
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#parts.signal.removeEventListener('abort', this.#abort)
-    this.#asking?.abort(new Error('the client has left'))
-    const response = this.#response
-    this.#response = undefined
-    // A complete response gives its connection back to the pool once it is read.
-    if (response?.complete) response.resume()
-    else response?.destroy()
+    this.#read[Symbol.dispose]()
     done(error)
   }
 
-  /** @param unsent gives the part of a chunk that the reader does not have yet */
-  #readFrom(response: KuboResponse, source: Source, unsent: (chunk: Buffer) => Buffer, isCaughtUp = () => true): void {
-    const { gateway } = source
-    const startBytes = this.bytes
-    let hasArrived = false
-    let isTruncated = false
-    this.#response = response
-    this.isChecked &&= this.#parts.isChecking(source)
-    const fail = (error: Error) => {
-      silence[Symbol.dispose]()
-      if (this.#response !== response) return
-      this.#response = undefined
-      response.destroy()
-      // A gateway that made progress may only have lost this connection, so it gets another chance after the others.
-      if (this.bytes > startBytes) this.#failed.clear()
-      else this.#failed.add(gateway)
-      gateway.record(false)
-      this.#parts.onFailedRead(source)
-      this.#failure = error
-      if (this.#isWanted) void this.#resume(error)
+  /** @returns no bytes at the end @throws if no source can continue the body */
+  async #nextChunk(): Promise<Buffer> {
+    await this.#turn?.promise
+    for (;;) {
+      const [source, step] = (await this.#read.next()) ?? []
+      if (source === undefined || this.destroyed) throw new Error('the client has left')
+      if (step?.kind === 'progress') {
+        this.bytes += step.bytes.length
+        this.#pace.count(step.bytes.length)
+        return step.bytes
+      }
+      this.#noteFailure(source)
+      this.#askNextSource()
     }
-    const silence = watchSilence(gateway, {
-      hasFallback: () => this.#resumption !== undefined && this.#parts.sources().length > 1,
+  }
+
+  #noteFailure(source: Source): void {
+    // A gateway that made progress may only have lost this connection, so it gets another chance after the others.
+    if (source === this.#read.current) this.#failed.clear()
+    else this.#failed.add(source.gateway)
+    if (source !== this.#sender) return
+    source.gateway.record(false)
+    this.#parts.onFailedRead(source)
+  }
+
+  #askNextSource(): void {
+    const resumption = this.#resumption
+    const [source, fallback] = this.#parts.sources().filter(({ gateway }) => !this.#failed.has(gateway))
+    if (resumption === undefined || source === undefined || this.resumes === resumesMax) throw new Error('the response was cut off')
+    this.#read.ask(source, (sentBytes, ended) =>
+      this.#restOf(source, { resumption, sentBytes, hasFallback: fallback !== undefined, ended })
+    )
+  }
+
+  async *#restOf(source: Source, { resumption, sentBytes, hasFallback, ended }: RestOptions): AsyncGenerator<Buffer, undefined, undefined> {
+    using response = await this.#parts.send(resumption.requestFrom(sentBytes), source, ended, hasFallback)
+    ended.throwIfAborted()
+    if (!resumption.isContinuedBy(response, sentBytes)) throw new Error('the response does not continue the first one')
+    this.resumes++
+    return yield* this.#beginBody(response, source, ended)
+  }
+
+  /** The response belongs to this answer from now on, also if its body is never read. @param ended disposes of the response */
+  #beginBody(response: KuboResponse, source: Source, ended: AbortSignal): AsyncGenerator<Buffer, undefined, undefined> {
+    this.#sender = source
+    this.isChecked &&= this.#parts.isChecking(source)
+    ended.addEventListener('abort', () => response[Symbol.dispose]())
+    return this.#bodyOf(response, source, ended)
+  }
+
+  async *#bodyOf(response: KuboResponse, source: Source, ended: AbortSignal): AsyncGenerator<Buffer, undefined, undefined> {
+    const { sources, onFailedRead } = this.#parts
+    let [isWaiting, hasArrived, isTruncated] = [true, false, false]
+    let bodyBytes = 0
+    const silence = watchSilence(source.gateway, {
+      hasFallback: () => this.#resumption !== undefined && sources().length > 1,
       isActive: () => {
-        const isActive = hasArrived || !this.#isWanted
+        const isActive = hasArrived || !isWaiting
         hasArrived = false
         return isActive
       },
-      onStall: () => this.#parts.onFailedRead(source),
-      onSilent: fail
+      onStall: () => onFailedRead(source),
+      onSilent: () => response[Symbol.dispose]()
     })
-    const onData = (chunk: Buffer) => {
+    ended.addEventListener('abort', () => silence[Symbol.dispose]())
+    for await (const chunk of response.body) {
+      bodyBytes += chunk.length
+      isTruncated = isTruncatedArchive(response, chunk, bodyBytes)
       hasArrived = true
-      if (this.#response !== response) return
-      try {
-        isTruncated = isTruncatedArchive(response, chunk, this.bytes + chunk.length)
-        this.#pace.count(chunk.length)
-        this.#pass(unsent(chunk))
-      } catch (error) {
-        fail(error as Error) // only Errors are thrown there
-      }
+      isWaiting = false
+      yield chunk
+      isWaiting = true
     }
-    response.pause().on('data', onData)
-    response.once('end', () => {
-      if (this.#response !== response) return
-      if (!isCaughtUp()) return fail(new Error('its response is shorter than the first one'))
-      this.#response = undefined
-      this.rawTrailers = response.rawTrailers
-      if (isTruncated) this.#parts.onFailedRead(source)
-      this.push(null)
-    })
-    // Every response closes, and an error costs a stack trace.
-    const onClose = () => (this.#response === response ? fail(new Error('its response was cut off')) : silence[Symbol.dispose]())
-    if (response.destroyed) onClose()
-    else response.once('close', onClose)
-    this.#pace.hold()
-    if (this.#isWanted) this.#pace.release()
+    this.rawTrailers = response.trailers()
+    if (isTruncated) onFailedRead(source)
   }
+}
 
-  #pass(chunk: Buffer): void {
-    if (chunk.length === 0) return
-    this.bytes += chunk.length
-    this.#resumption?.onSent?.(chunk)
-    this.#isWanted = false
-    if (!this.push(chunk) || this.isPaused()) this.#pace.hold()
-  }
-
-  async #resume(failure: Error): Promise<void> {
-    this.#failure = undefined
-    const resumption = this.#resumption
-    if (String(this.bytes) === this.headers['content-length']) return void this.push(null)
-    if (resumption === undefined || this.resumes === resumesMax) return void this.destroy(failure)
-    this.#asking = new AbortController()
-    const { signal } = this.#asking
-    const sources = this.#parts.sources().filter(({ gateway }) => !this.#failed.has(gateway))
-    for (const source of sources) {
-      const request = resumption.requestFrom(this.bytes)
-      const response = await this.#parts.send(request, source, signal, source !== sources.at(-1)).catch(() => undefined)
-      const rest = response && !signal.aborted ? resumption.restOf(response, this.bytes) : undefined
-      if (response && rest) {
-        this.#asking = undefined
-        this.resumes++
-        return this.#readFrom(response, source, rest.unsent, rest.isCaughtUp)
-      }
-      response?.destroy()
-      if (signal.aborted) return
-      this.#failed.add(source.gateway)
-    }
-    this.destroy(failure)
-  }
+interface RestOptions {
+  readonly resumption: Resumption
+  readonly sentBytes: number
+  readonly hasFallback: boolean
+  readonly ended: AbortSignal
 }
 
 /** If Kubo fails within an archive, it appends a message and ends the response as usual. A whole TAR archive has records of 512 bytes. */

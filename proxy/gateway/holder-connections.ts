@@ -1,6 +1,6 @@
 /** Requests to the Kubo of one holder, on connections that are kept alive. */
 import type { IncomingHttpHeaders } from 'node:http'
-import { type Duplex, Readable } from 'node:stream'
+import type { Duplex } from 'node:stream'
 import { invalid } from '../../src/errors.ts'
 import type { HttpCall, HttpRequest, ResponseHead } from '../../src/runtime/http-call.ts'
 import { HttpConnections, type IdleLimits } from '../../src/runtime/http-connections.ts'
@@ -30,7 +30,7 @@ export class HolderConnections implements Disposable {
       const abort = (): void => call.abort(signal.reason)
       signal.addEventListener('abort', abort)
       try {
-        return new Response(call, await call.head())
+        return responseOf(call, await call.head())
       } catch (error) {
         if (!mayRepeat) throw error
       } finally {
@@ -45,52 +45,24 @@ export class HolderConnections implements Disposable {
   }
 }
 
-/** The response buffers nothing ahead of its reader. If it is cut off, it closes without `end`. */
-class Response extends Readable implements KuboResponse {
-  readonly statusCode: number
-  readonly statusMessage: string
-  readonly rawHeaders: readonly string[]
-  readonly headers: IncomingHttpHeaders = Object.create(null)
-  readonly #call: HttpCall
-
-  constructor(call: HttpCall, { status, statusText, headers }: ResponseHead) {
-    super({ highWaterMark: 0 })
-    this.#call = call
-    this.statusCode = status
-    this.statusMessage = statusText
-    this.rawHeaders = headers
-    for (const [name, value] of headerPairs(headers)) {
-      const before = this.headers[name.toLowerCase()]
-      this.headers[name.toLowerCase()] = before === undefined ? value : `${before}, ${value}`
-    }
-    // A small body that has come with its head can then be read at once.
-    if (call.isComplete) this.#pushRest()
+function responseOf(call: HttpCall, { status, statusText, headers: rawHeaders }: ResponseHead): KuboResponse {
+  const headers: IncomingHttpHeaders = Object.create(null)
+  for (const [name, value] of headerPairs(rawHeaders)) {
+    const before = headers[name.toLowerCase()]
+    headers[name.toLowerCase()] = before === undefined ? value : `${before}, ${value}`
   }
-
-  get complete(): boolean {
-    return this.#call.isComplete
-  }
-
-  get rawTrailers(): readonly string[] {
-    return this.#call.trailers
-  }
-
-  override _read(): void {
-    this.#call.read().then(
-      bytes => this.push(bytes ?? null),
-      () => this.destroy()
-    )
-  }
-
-  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.#call[Symbol.dispose]()
-    done(error)
-  }
-
-  #pushRest(): void {
-    const bytes = this.#call.take()
-    if (bytes !== undefined) this.push(bytes)
-    this.push(null)
+  return {
+    statusCode: status,
+    statusMessage: statusText,
+    headers,
+    rawHeaders,
+    body: call.content(),
+    trailers: () => call.trailers,
+    takeArrived(bytesMax) {
+      const hasArrived = call.isComplete && call.waitingBytes <= bytesMax && call.trailers.length === 0
+      return hasArrived ? (call.take() ?? Buffer.alloc(0)) : undefined
+    },
+    [Symbol.dispose]: () => call[Symbol.dispose]()
   }
 }
 

@@ -112,8 +112,7 @@ function routeToMember(peer: PeerId, content: Pick<ContentApi, 'connect'>): Rout
   const connections = new HolderConnections(options => content.connect(peer, options))
   const probe = async ({ signal }: Abortable) => {
     using limit = new AbortScope([signal], { ms: probeMs })
-    const response = await connections.send({ method: 'GET', path: probePath, headers: {} }, limit.signal)
-    response.destroy()
+    using _response = await connections.send({ method: 'GET', path: probePath, headers: {} }, limit.signal)
   }
   return { name: peer, connections, probe }
 }

@@ -15,10 +15,18 @@ export interface KuboRequest {
   readonly headers: IncomingHttpHeaders
 }
 
-/** With only its head read. One that is cut off emits `close` without `end`. */
-export interface KuboResponse extends Readable, Pick<IncomingMessage, 'statusCode' | 'statusMessage' | 'headers' | 'complete'> {
+/** A response of which only the head was read. Dispose of it when the body is read, or is not needed. */
+export interface KuboResponse extends Disposable {
+  readonly statusCode: number
+  readonly statusMessage: string | undefined
+  readonly headers: IncomingHttpHeaders
   readonly rawHeaders: readonly string[]
-  readonly rawTrailers: readonly string[]
+  /** It throws if the response is cut off. */
+  readonly body: AsyncIterable<Buffer>
+  /** Names and values alternate. They are known at the end of the body. */
+  trailers(): readonly string[]
+  /** Takes the whole body, if it has arrived without trailers and has at most `bytesMax`. */
+  takeArrived(bytesMax: number): Buffer | undefined
 }
 
 /** Options for http-proxy. */
@@ -66,7 +74,7 @@ export class KuboProxy {
     // Each repetition uses up one idle connection.
     for (;;) {
       const answer = await this.#attempt(request, gateway, signal)
-      if (answer !== 'stale') return answer
+      if (answer !== 'stale') return responseOf(answer)
     }
   }
 
@@ -100,5 +108,23 @@ export class KuboProxy {
     } finally {
       signal.removeEventListener('abort', abort)
     }
+  }
+}
+
+function responseOf(message: IncomingMessage): KuboResponse {
+  const { statusCode = 502, statusMessage, headers, rawHeaders } = message
+  return {
+    statusCode,
+    statusMessage,
+    headers,
+    rawHeaders,
+    body: message,
+    trailers: () => message.rawTrailers,
+    takeArrived(bytesMax) {
+      const hasArrived = message.complete && !message.destroyed && message.readableLength <= bytesMax && message.rawTrailers.length === 0
+      return hasArrived ? (message.read(message.readableLength) ?? Buffer.alloc(0)) : undefined
+    },
+    // A complete response gives its connection back to the pool once it is read.
+    [Symbol.dispose]: () => void (message.complete ? message.resume() : message.destroy())
   }
 }

@@ -1,24 +1,14 @@
 /** How another gateway can continue a response that was cut off, so that the client never gets parts of two different bodies. */
-import type { IncomingMessage } from 'node:http'
-import { crc32 } from 'node:zlib'
-import type { KuboRequest } from './kubo-proxy.ts'
+import type { KuboRequest, KuboResponse } from './kubo-proxy.ts'
 
 export interface Resumption {
-  /** Sees each chunk that the client gets. */
-  onSent?(chunk: Buffer): void
+  /** Whether the request asks only for the rest. Otherwise the response repeats what the client has. */
+  readonly seeks: boolean
   requestFrom(sentBytes: number): KuboRequest
-  /** @returns `undefined` if this response does not continue the first one */
-  restOf(response: Head, sentBytes: number): Rest | undefined
+  isContinuedBy(response: Head, sentBytes: number): boolean
 }
 
-interface Rest {
-  /** The part of the next chunk that the client does not have yet. @throws if the skipped bytes differ from those that were sent */
-  unsent(chunk: Buffer): Buffer
-  /** Whether all bytes that the client has were skipped. */
-  isCaughtUp(): boolean
-}
-
-type Head = Pick<IncomingMessage, 'statusCode' | 'headers'>
+type Head = Pick<KuboResponse, 'statusCode' | 'headers'>
 
 /** @returns `undefined` if the response cannot be continued */
 export function resumptionOf(request: KuboRequest, first: Head): Resumption | undefined {
@@ -49,42 +39,24 @@ function rangeOf({ statusCode, headers }: Head): Range | undefined {
 
 function byRange(request: KuboRequest, etag: string, { first, last }: Range): Resumption {
   return {
+    seeks: true,
     requestFrom: sentBytes => ({
       ...request,
       headers: { ...request.headers, range: `bytes=${first + sentBytes}-${last}`, 'if-range': etag }
     }),
-    restOf(response, sentBytes) {
+    isContinuedBy(response, sentBytes) {
       const range = rangeOf(response)
-      const isRest = response.headers.etag === etag && range?.first === first + sentBytes && range.last === last
-      return isRest ? { unsent: chunk => chunk, isCaughtUp: () => true } : undefined
+      return response.headers.etag === etag && range?.first === first + sentBytes && range.last === last
     }
   }
 }
 
-/** For a CAR, which has no ranges. Its ETag is weak, so a checksum shows that both gateways began with the same bytes. */
+/** A CAR has no ranges, and its ETag is weak. So only the checksum of the skipped bytes shows that both gateways send the same. */
 function bySkipping(request: KuboRequest, first: Head): Resumption {
-  let sentChecksum = 0
+  const compared = ['etag', 'content-type', 'content-length'] as const
   return {
-    onSent(chunk) {
-      sentChecksum = crc32(chunk, sentChecksum)
-    },
+    seeks: false,
     requestFrom: () => request,
-    restOf({ statusCode, headers }, sentBytes) {
-      const isSame = (['etag', 'content-type', 'content-length'] as const).every(name => headers[name] === first.headers[name])
-      if (statusCode !== 200 || !isSame) return undefined
-      let leftBytes = sentBytes
-      let checksum = 0
-      return {
-        isCaughtUp: () => leftBytes === 0,
-        unsent(chunk) {
-          if (leftBytes === 0) return chunk
-          const skipped = chunk.subarray(0, leftBytes)
-          checksum = crc32(skipped, checksum)
-          leftBytes -= skipped.length
-          if (leftBytes === 0 && checksum !== sentChecksum) throw new Error('its response differs from the first one')
-          return chunk.subarray(skipped.length)
-        }
-      }
-    }
+    isContinuedBy: ({ statusCode, headers }) => statusCode === 200 && compared.every(name => headers[name] === first.headers[name])
   }
 }

@@ -1,6 +1,7 @@
 /** Finds denied content in Kubo's responses: along the path, and among the blocks of a CAR. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { Transform } from 'node:stream'
+import { varint } from 'multiformats'
 import { CID } from 'multiformats/cid'
 import { cidFromBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
@@ -57,11 +58,10 @@ export function carFilter(isDenied: (cid: Cid) => boolean): Transform {
 
 /** @returns `undefined` if `head` does not begin with a whole length and CID */
 function sectionOf(head: Buffer, isHeader: boolean): { readonly bytes: number; readonly cid?: Cid } | undefined {
-  const lengthBytes = head.subarray(0, 7).findIndex(byte => byte < 0x80) + 1
-  if (lengthBytes === 0) return undefined
-  const bytes = lengthBytes + head.subarray(0, lengthBytes).reduceRight((length, byte) => length * 128 + (byte & 0x7f), 0)
-  if (isHeader) return { bytes }
   try {
+    const [length, lengthBytes] = varint.decode(head)
+    const bytes = lengthBytes + length
+    if (isHeader) return { bytes }
     const end = lengthBytes + CID.inspectBytes(head.subarray(lengthBytes)).size
     return end <= Math.min(bytes, head.length) ? { bytes, cid: cidFromBytes(head.subarray(lengthBytes, end)) } : undefined
   } catch {

@@ -25,7 +25,7 @@ type Content = Pick<ContentApi, 'self' | 'connect' | 'hashesOnRead' | 'reportFai
 /** Marks a request that failed over to another peer's gateway. That peer then asks none of its fallbacks, so requests cannot loop. */
 const failoverHeader = 'x-flotilla-stands-in'
 /** Another holder may do better: this one is busy, or cannot read a block. */
-const retriedStatuses: ReadonlySet<number | undefined> = new Set([429, 500, 502, 503, 504])
+const retriedStatuses: ReadonlySet<number> = new Set([429, 500, 502, 503, 504])
 /** The status of a member whose Kubo is full, and would have to fetch the content. */
 const noRoomStatus = 507
 /** Holders that are asked while they answer with such a status. The content itself may be the cause, and a timeout takes 30 s. */
@@ -55,10 +55,12 @@ export class GatewayUpstream implements Disposable {
   async ask(request: ContentRequest, signal: AbortSignal): Promise<Answer> {
     const sources = () => this.#gateways.inOrder(request.holders, { isOwnOnly: request.headers[failoverHeader] !== undefined })
     const { response, source } = await this.#firstResponse(request, sources(), signal)
-    if (hasArrived(response)) {
-      const body: Buffer = response.read(response.readableLength) ?? Buffer.alloc(0)
+    // A small body usually comes with its head.
+    const body = response.takeArrived(unpacedBytesMax)
+    if (body !== undefined) {
+      response[Symbol.dispose]()
       if (isTruncatedArchive(response, body, body.length)) this.#reportFailedRead(request, source)
-      const answer = bufferedAnswerOf(response, body, source, this.#isChecking(source))
+      const answer = new BufferedAnswer({ ...response, body }, { source: source.kind, isChecked: this.#isChecking(source) })
       await endOfTurn()
       return answer
     }
@@ -95,14 +97,14 @@ export class GatewayUpstream implements Disposable {
       try {
         const response = await this.#send(request, source, signal, source !== sources.at(-1))
         if (source.kind === 'holder' && response.statusCode === noRoomStatus) {
-          response.destroy()
+          response[Symbol.dispose]()
           continue
         }
-        last?.response.destroy()
+        last?.response[Symbol.dispose]()
         last = { response, source }
         if (source.kind === 'fetched' || !retriedStatuses.has(response.statusCode) || ++errorAnswers === errorAnswersMax) break
       } catch (error) {
-        if (signal.aborted) last?.response.destroy()
+        if (signal.aborted) last?.response[Symbol.dispose]()
         signal.throwIfAborted()
         if (source.peer === this.#content.self && isFault(error, 'refused')) noRoom = new Refusal(noRoomStatus, error.message)
         // The public reads this message, and need not learn the members' addresses.
@@ -124,10 +126,10 @@ export class GatewayUpstream implements Disposable {
     held.use(permit)
     using limit = new AbortScope([signal, permit.signal])
     const response = await this.#sendNow(request, source, limit.signal, hasFallback)
-    if (response.complete || response.destroyed) return response
-    held.move()
-    permit.signal.addEventListener('abort', () => response.destroy())
-    return response.once('close', () => permit[Symbol.dispose]())
+    held.use(response)
+    const owned = held.move()
+    permit.signal.addEventListener('abort', () => owned.dispose())
+    return { ...response, [Symbol.dispose]: () => owned.dispose() }
   }
 
   async #sendNow(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
@@ -164,14 +166,4 @@ export class GatewayUpstream implements Disposable {
 
 function contentPathOf({ path }: KuboRequest): string {
   return decodePath(path.replace(/\?.*/, ''))
-}
-
-/** A small body usually comes with its head. */
-function hasArrived({ complete, destroyed, readableLength, rawTrailers }: KuboResponse): boolean {
-  return complete && !destroyed && readableLength <= unpacedBytesMax && rawTrailers.length === 0
-}
-
-function bufferedAnswerOf(response: KuboResponse, body: Buffer, { kind }: Source, isChecked: boolean): BufferedAnswer {
-  const { statusCode = 502, statusMessage, headers, rawHeaders } = response
-  return new BufferedAnswer({ statusCode, statusMessage, headers, rawHeaders, body }, { source: kind, isChecked })
 }

@@ -82,6 +82,11 @@ export class HttpCall implements Disposable {
     return this.#outcome === 'complete'
   }
 
+  /** The bytes of the body that have arrived, and were not read yet. */
+  get waitingBytes(): number {
+    return this.#waitingBytes
+  }
+
   /** @throws the error of the connection, or the reason for an abort */
   async head(): Promise<ResponseHead> {
     while (this.#head === undefined) await this.#nextChange()

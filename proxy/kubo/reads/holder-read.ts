@@ -4,8 +4,9 @@
  * the first that has something new for the client goes on, and the other calls are ended.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { HttpCall } from '../../../src/runtime/http-call.ts'
+import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
 import type { PeerId } from '../../../src/types.ts'
+import { ContinuedRead } from '../../http/continued-read.ts'
 import { deadlineExceeded } from '../commands/call.ts'
 import { CommandAnswer } from '../commands/command-answer.ts'
 import { beginResponse } from '../failover/member-relay.ts'
@@ -13,8 +14,8 @@ import type { Exchange } from '../http/exchange.ts'
 import { endToEndHeaders, type Header, streamErrorOf } from '../http/head.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
 import type { ContentRead } from './content-read.ts'
-import { beginning, type KuboFailure, type Progress, ReadAttempt, type Step } from './read-attempt.ts'
 import type { ReadTimeout } from './read-timeout.ts'
+import { TarPieces } from './tar-pieces.ts'
 
 export const ownKubo = 'own Kubo'
 export type Source = PeerId | typeof ownKubo
@@ -34,14 +35,18 @@ interface HolderReadOptions {
   readonly cors: readonly Header[]
 }
 
-/** A call to a source, with the step that it is working on. */
-interface Call {
-  readonly attempt: ReadAttempt
-  next: Promise<readonly [Source, Step]> | undefined
+/** An error that Kubo has reported: by its status and its body, or after status 200 in a trailer. */
+interface KuboFailure {
+  readonly kind: 'error'
+  readonly head: ResponseHead
+  readonly body: Buffer
+  /** Names and values alternate. */
+  readonly trailers: readonly string[]
 }
 
 /** The state of one wait for progress. */
 interface Round {
+  readonly beganMs: number
   /** The sources that are yet to be asked. */
   waiting: Source[]
   /** Those that would give the same useless answer again. */
@@ -52,7 +57,7 @@ interface Round {
 }
 
 /** `undefined`: no source takes the call, or the client has left. */
-type Outcome = Progress | KuboFailure | { readonly kind: 'timeout' } | undefined
+type Outcome = { readonly kind: 'progress'; readonly bytes: Buffer } | KuboFailure | { readonly kind: 'timeout' } | undefined
 
 /** A holder whose Kubo has just restarted is unknown or refuses for a moment, so a download without any source looks for one this often. */
 const search = { times: 10, pauseMs: 500 } as const
@@ -61,42 +66,41 @@ const search = { times: 10, pauseMs: 500 } as const
  * Bitswap may ask for a block again only after half a minute, and compressing gigabytes of zeros gives no output for long.
  */
 const lastSourceMs = 120_000
+const errorBytesMax = 1 << 20
 
 export class HolderRead {
   readonly #parts: HolderReadParts
   readonly #options: HolderReadOptions
-  readonly #calls = new Map<Source, Call>()
+  readonly #read: ContinuedRead<Source, KuboFailure>
+  /** The head of the latest answer of each source. */
+  readonly #heads = new Map<Source | undefined, ResponseHead>()
   #holders: readonly PeerId[]
-  /** The source of the last progress. */
-  #current: Source | undefined
-  #position = beginning
-  /** When a source has last sent something, or was asked. */
-  #activeAtMs = 0
 
   constructor(parts: HolderReadParts, options: HolderReadOptions) {
     this.#parts = parts
     this.#options = options
     this.#holders = options.holders
+    const { continuation } = options.read
+    const newSplitter = continuation === 'entries' ? () => new TarPieces() : undefined
+    this.#read = new ContinuedRead({ seeks: continuation === 'offset', newSplitter })
   }
 
   /** Writes the client's response. @returns `false` if no holder takes the call. Nothing is written then */
   async serve(exchange: Pick<Exchange, 'response' | 'signal'>): Promise<boolean> {
+    using read = this.#read
     // This also ends the waits for the calls when the client leaves.
-    exchange.signal.addEventListener('abort', () => this.#endCalls(), { once: true })
-    try {
-      const first = await this.#nextOutcome(exchange.signal)
-      if (first !== undefined) await this.#respond(first, exchange)
-      return first !== undefined
-    } finally {
-      this.#endCalls()
-    }
+    exchange.signal.addEventListener('abort', () => read[Symbol.dispose](), { once: true })
+    const first = await this.#nextOutcome(exchange.signal)
+    if (first !== undefined) await this.#respond(first, exchange)
+    return first !== undefined
   }
 
   async #respond(first: NonNullable<Outcome>, { response, signal }: Pick<Exchange, 'response' | 'signal'>): Promise<void> {
     const { cors, timeout } = this.#options
-    if (first.kind === 'timeout')
+    const head = first.kind === 'error' ? first.head : this.#heads.get(this.#read.current)
+    if (head === undefined)
       return new CommandAnswer(response, { format: 'json', isStream: false, headers: cors }).fail(new Error(deadlineExceeded))
-    beginResponse(response, first.head, cors)
+    beginResponse(response, head, cors)
     if (first.kind === 'error') response.write(first.body)
     let outcome: Outcome = first
     while (outcome?.kind === 'progress' && outcome.bytes.length > 0) {
@@ -104,53 +108,28 @@ export class HolderRead {
       outcome = await this.#nextOutcome(signal)
     }
     if (outcome?.kind === 'progress') response.end()
-    else if (outcome?.kind === 'error' && outcome.head.status === first.head.status) response.end(endToEndHeaders(outcome.trailers))
+    else if (outcome?.kind === 'error' && outcome.head.status === head.status) response.end(endToEndHeaders(outcome.trailers))
     else if (outcome !== undefined && timeout.isOver) response.end([['X-Stream-Error', deadlineExceeded]])
     else response.abort()
   }
 
   /** Waits until a source has something new for the client, or none can be expected to. */
   async #nextOutcome(signal: AbortSignal): Promise<Outcome> {
-    const round: Round = { waiting: this.#sourcesInOrder(), exhausted: new Set(), searchesLeft: search.times, failure: undefined }
-    this.#activeAtMs = performance.now()
+    const { timeout } = this.#options
+    const [beganMs, waiting] = [performance.now(), this.#sourcesInOrder()]
+    const round: Round = { beganMs, waiting, exhausted: new Set(), searchesLeft: search.times, failure: undefined }
     while (!signal.aborted) {
-      const [source, step] = (await this.#firstStep()) ?? []
+      const [source, step] = (await this.#read.next(activeAtMs => timeout.silentAtMs(activeAtMs))) ?? []
       if (source !== undefined && step !== undefined) {
-        if (step.kind === 'progress') return this.#goOnWith(source, step)
-        this.#endCall(source)
-        if (step.kind === 'error' && this.#isFinal(step, source, round)) return step
-        if (step.kind === 'error') round.failure = step
+        if (step.kind === 'progress') return step
+        if (step.kind === 'failed' && this.#isFinal(step.failure, source, round)) return step.failure
+        if (step.kind === 'failed') round.failure = step.failure
         if (step.kind !== 'broken') round.exhausted.add(source)
       }
-      if (this.#options.timeout.isOver) return round.failure ?? { kind: 'timeout' }
+      if (timeout.isOver) return round.failure ?? { kind: 'timeout' }
       if (!(await this.#askAnother(round, { isSilent: step === undefined, signal }))) return round.failure
     }
     return undefined
-  }
-
-  /** @returns `undefined` if no call is open, or all have become silent */
-  async #firstStep(): Promise<readonly [Source, Step] | undefined> {
-    const steps = [...this.#calls].map(([source, call]) => (call.next ??= call.attempt.next().then(step => [source, step] as const)))
-    const beganMs = performance.now()
-    const leftMs = (): number => this.#options.timeout.silentAtMs(Math.max(beganMs, this.#activeAtMs)) - performance.now()
-    while (steps.length > 0 && leftMs() > 0) {
-      const silence = Promise.withResolvers<undefined>()
-      const timer = setTimeout(() => silence.resolve(undefined), Math.ceil(leftMs()))
-      const first = await Promise.race([...steps, silence.promise])
-      clearTimeout(timer)
-      if (first !== undefined) return first
-    }
-    return undefined
-  }
-
-  #goOnWith(source: Source, progress: Progress): Progress {
-    for (const other of this.#calls.keys()) if (other !== source) this.#endCall(other)
-    for (const call of this.#calls.values()) {
-      call.next = undefined
-      this.#position = call.attempt.position
-    }
-    this.#current = source
-    return progress
   }
 
   /**
@@ -159,24 +138,25 @@ export class HolderRead {
    */
   #isFinal({ body, trailers }: KuboFailure, source: Source, { failure }: Round): boolean {
     const isSame = failure?.body.equals(body) === true && streamErrorOf(failure.trailers) === streamErrorOf(trailers)
-    const isConfirmed = this.#current === undefined && isSame
+    const isConfirmed = this.#read.current === undefined && isSame
     return isConfirmed || source === ownKubo || this.#options.timeout.isOver
   }
 
   /** @returns whether waiting can still bring an answer */
   async #askAnother(round: Round, { isSilent, signal }: { readonly isSilent: boolean; readonly signal: AbortSignal }): Promise<boolean> {
+    const { asked } = this.#read
     const takeNext = (): Source | undefined => {
-      round.waiting = round.waiting.filter(source => !this.#calls.has(source) && !round.exhausted.has(source))
+      round.waiting = round.waiting.filter(source => !asked.includes(source) && !round.exhausted.has(source))
       return round.waiting.shift()
     }
-    const isIdle = this.#calls.size === 0
-    const hasBegun = this.#current !== undefined
+    const isIdle = asked.length === 0
+    const hasBegun = this.#read.current !== undefined
     let next = takeNext()
     if (next === undefined && (isSilent || isIdle)) {
-      const mayStillAnswer = !isIdle && performance.now() - this.#activeAtMs < lastSourceMs
+      const mayStillAnswer = !isIdle && performance.now() - Math.max(round.beganMs, this.#read.activeAtMs) < lastSourceMs
       if (!this.#mayChangeSource) return mayStillAnswer
       // This Kubo would wait for ever for a block that no node has, and a holder has said why.
-      const isHolderAsked = [...this.#calls.keys()].some(source => source !== ownKubo)
+      const isHolderAsked = asked.some(source => source !== ownKubo)
       if (round.failure !== undefined && !isHolderAsked && !mayStillAnswer) return false
       if (isIdle && (!hasBegun || round.searchesLeft-- === 0)) return false
       if (isIdle) await sleep(search.pauseMs)
@@ -192,37 +172,31 @@ export class HolderRead {
   }
 
   get #mayChangeSource(): boolean {
-    return this.#current === undefined || this.#options.read.continuation !== 'none'
+    return this.#read.current === undefined || this.#options.read.continuation !== 'none'
   }
 
   /** The holder that has made the last progress may only have lost its connection, so it gets another chance after the others. */
   #sourcesInOrder(): Source[] {
     if (!this.#mayChangeSource) return []
-    const isCurrent = (holder: PeerId): boolean => holder === this.#current
+    const isCurrent = (holder: PeerId): boolean => holder === this.#read.current
     return [...this.#holders.filter(holder => !isCurrent(holder)), ...this.#holders.filter(isCurrent), ownKubo]
   }
 
   #ask(source: Source): void {
+    this.#read.ask(source, (sentBytes, signal) => this.#answerOf(source, sentBytes, signal))
+  }
+
+  async *#answerOf(source: Source, sentBytes: number, signal: AbortSignal): AsyncGenerator<Buffer, KuboFailure | undefined, undefined> {
     const { target, read, timeout } = this.#options
-    const from = this.#position
-    const seeks = read.continuation === 'offset'
-    const ownTarget = timeout.appliedTo(seeks && from.bytes > 0 ? withOffset(target, from.bytes) : target)
-    const onActivity = (): void => void (this.#activeAtMs = performance.now())
-    const ask = (signal: AbortSignal): Promise<HttpCall | undefined> => this.#parts.ask(source, ownTarget, signal)
-    this.#calls.set(source, {
-      attempt: new ReadAttempt({ ask, from, seeks, isTar: read.continuation === 'entries', onActivity }),
-      next: undefined
-    })
-    onActivity()
-  }
-
-  #endCall(source: Source): void {
-    this.#calls.get(source)?.attempt[Symbol.dispose]()
-    this.#calls.delete(source)
-  }
-
-  #endCalls(): void {
-    for (const source of this.#calls.keys()) this.#endCall(source)
+    const rest = read.continuation === 'offset' && sentBytes > 0 ? withOffset(target, sentBytes) : target
+    const answer = await this.#parts.ask(source, timeout.appliedTo(rest), signal)
+    if (answer === undefined) throw new Error('the source has not taken the call')
+    const head = await answer.head()
+    if (head.status !== 200) return { kind: 'error', head, body: await answer.bytes(errorBytesMax), trailers: [] }
+    this.#heads.set(source, head)
+    yield* answer.content()
+    const { trailers } = answer
+    return streamErrorOf(trailers) === undefined ? undefined : { kind: 'error', head, body: Buffer.alloc(0), trailers }
   }
 }
 

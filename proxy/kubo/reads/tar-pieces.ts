@@ -2,12 +2,7 @@
  * Divides the TAR archive of `get` into what is the same at every Kubo, and what is not. Kubo dates an entry without a stored time with
  * the current one, in its header and in a PAX record whose length varies (boxo, `files/tarwriter.go`).
  */
-
-export interface Piece {
-  readonly bytes: Buffer
-  /** What identifies the piece in the answer of any Kubo. If this is `bytes` itself, the piece may be cut anywhere. */
-  readonly identity: Buffer
-}
+import type { Piece, Splitter } from '../../http/continued-read.ts'
 
 const recordBytes = 512
 /** Offsets in a header. The checksum follows the time, and depends on it. */
@@ -16,7 +11,7 @@ const paxType = 'x'.charCodeAt(0)
 /** Go writes no longer PAX records. */
 const paxBytesMax = 1 << 20
 
-export class TarPieces {
+export class TarPieces implements Splitter {
   /** The beginning of the headers of an entry, which become a piece only when they are complete. */
   #held: Buffer = Buffer.alloc(0)
   /** Of the current entry, with its padding. */

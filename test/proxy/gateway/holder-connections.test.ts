@@ -1,12 +1,14 @@
 /** The HTTP client for holders, on connections whose bytes the test writes. */
 import assert from 'node:assert/strict'
 import { type Duplex, duplexPair } from 'node:stream'
-import { text } from 'node:stream/consumers'
+import { text as textOf } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { HolderConnections } from '../../../proxy/gateway/holder-connections.ts'
-import type { KuboRequest } from '../../../proxy/gateway/kubo-proxy.ts'
+import type { KuboRequest, KuboResponse } from '../../../proxy/gateway/kubo-proxy.ts'
 import { until } from '../../support/until.ts'
+
+const text = ({ body }: KuboResponse) => textOf(body)
 
 function openWorld() {
   const connections: { readonly client: Duplex; readonly kubo: Duplex; answer(bytes: string | Buffer): Promise<void> }[] = []
@@ -43,7 +45,7 @@ test('a chunked response that arrives byte by byte has its headers, body and tra
   const head = await response
   assert.deepEqual([head.statusCode, head.statusMessage, head.headers.vary, head.headers.name], [200, 'Quite OK', 'a, b', '\xc3\xa0'])
   assert.equal(await text(head), 'one two')
-  assert.deepEqual(head.rawTrailers, ['X-Stream-Error', 'lost'])
+  assert.deepEqual(head.trailers(), ['X-Stream-Error', 'lost'])
 
   const next = await world.send({ method: 'HEAD' })
   await next.answer('HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n')

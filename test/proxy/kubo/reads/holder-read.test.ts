@@ -42,6 +42,7 @@ async function read({ holder, own = [day], continuation = 'bytes', timeoutMs }: 
   const response = {
     begin() {},
     write: (bytes: Buffer) => Boolean((text += bytes)),
+    forward: (bytes: Buffer) => Boolean((text += bytes)),
     end: (trailers: string[][] = []) => (text += `<end${trailers.map(([, value]) => ` ${value}`).join('')}>`),
     abort: () => (text += '<broken>')
   }

@@ -1,7 +1,8 @@
 /** `test/e2e/ipfs-proxy/faulty-reads.test.ts` has the archives of real Kubos. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Piece, TarPieces } from '../../../../proxy/kubo/reads/tar-pieces.ts'
+import type { Piece } from '../../../../proxy/http/continued-read.ts'
+import { TarPieces } from '../../../../proxy/kubo/reads/tar-pieces.ts'
 import { seededRandom } from '../../../support/long-run.ts'
 
 const random = seededRandom()
