@@ -3,8 +3,8 @@
  * each, but not the framing of the form, so that a file which just fits is accepted. It keeps no content.
  */
 import type { UploadLimit } from '../../src/api/cluster-api.ts'
-import { type ClusterError, tryParse } from '../../src/errors.ts'
-import { type FormListener, FormParts } from './form-parts.ts'
+import type { ClusterError } from '../../src/errors.ts'
+import { type FormListener, FormParts, pathOfPart } from './form-parts.ts'
 
 export interface MeteredUpload {
   /** The command of Kubo, such as `add`. */
@@ -29,8 +29,8 @@ export class UploadMeter {
   /** Stored bytes for a byte of content. */
   readonly #weight: number
   #freeBytes: number
-  /** The beginning of the head that is being read. */
-  #head = ''
+  /** Of the head that is being read. */
+  #headBytes = 0
   #parts = 0
   #entry: string | undefined
   /** Why the upload must end. The bytes of the last {@link read}, and all later ones, must not reach Kubo. */
@@ -39,8 +39,8 @@ export class UploadMeter {
   constructor(limit: UploadLimit, { command, chunkers, boundary }: MeteredUpload) {
     this.#limit = limit
     const listener: FormListener = {
-      onHead: bytes => this.#readHead(bytes),
-      onPart: () => this.#beginPart(),
+      onHead: length => this.#chargeHead(length),
+      onPart: head => this.#beginPart(head),
       onContent: ({ length }) => this.#chargeContent(length)
     }
     this.#form = boundary === undefined ? undefined : new FormParts(boundary, listener)
@@ -57,17 +57,14 @@ export class UploadMeter {
     return this.refusal === undefined
   }
 
-  #readHead(bytes: Buffer): void {
-    const free = Math.min(bytes.length, freeHeadBytes - this.#head.length)
-    this.#head += bytes.toString('latin1', 0, free)
-    this.#charge(bytes.length - free)
+  #chargeHead(bytes: number): void {
+    this.#headBytes += bytes
+    this.#charge(Math.min(bytes, this.#headBytes - freeHeadBytes))
   }
 
-  #beginPart(): void {
-    const [, quoted, bare] = /filename=(?:"([^"]*)|([^;\s]*))/i.exec(this.#head) ?? []
-    this.#head = ''
-    const path = quoted ?? bare ?? ''
-    const [entry, inner] = (tryParse(() => decodeURIComponent(path)) ?? path).split('/')
+  #beginPart(head: string): void {
+    this.#headBytes = 0
+    const [, entry, inner] = pathOfPart(head).split('/', 3)
     // A part that is in no folder is a root of its own.
     if (!this.#isAdd || inner === undefined || entry !== this.#entry) this.#limit.nextEntry()
     this.#entry = entry

@@ -19,7 +19,6 @@ import type { Cid, PeerId, PinProgress } from '../../src/types.ts'
 import { FirstPart } from '../http/first-part.ts'
 import { FormRoots } from '../http/form-roots.ts'
 import { UploadMeter } from '../http/upload-meter.ts'
-import { ArchiveForm } from '../kubo/archives/archive-form.ts'
 import { archiveRoots } from '../kubo/archives/archive-roots.ts'
 import { explainPinFailure, importedRoots, isMissingBlock } from '../kubo/archives/missing-block.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
@@ -171,8 +170,6 @@ class KuboStorage implements Disposable {
   readonly #formRoots: FormRoots
   readonly #onDisconnect = () => this.#stop.abort(this.#call.signal.reason)
   readonly #meter: UploadMeter | undefined
-  /** Only for an import. */
-  readonly #archives: ArchiveForm | undefined
   readonly #boundary: string | undefined
   #lease: UploadLease | undefined
   #diskFull: ClusterError | undefined
@@ -189,7 +186,6 @@ class KuboStorage implements Disposable {
     const boundary = typeof form === 'string' ? undefined : form.boundary
     this.#boundary = boundary
     this.#formRoots = new FormRoots(boundary ?? '', options)
-    if (options.command === 'dag/import' && boundary !== undefined) this.#archives = new ArchiveForm(boundary)
     if (options.pin !== null && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
     if (limit === undefined) return
     this.#meter = new UploadMeter(limit, { command: options.command, chunkers: options.kubo.getAll('chunker'), boundary })
@@ -241,7 +237,6 @@ class KuboStorage implements Disposable {
       this.#diskFull ??= this.#lease?.permit?.count(bytes.length)
       if (this.#diskFull) return this.#stop.abort(this.#diskFull)
       if (this.#call.options.command === 'add') this.#formRoots.read(bytes)
-      this.#archives?.read(bytes)
       this.#lease?.read(bytes)
       this.tap?.read(bytes)
       yield bytes
@@ -252,7 +247,7 @@ class KuboStorage implements Disposable {
   async *#archiveLines(values: AsyncIterable<unknown>, signal: AbortSignal): AsyncGenerator<UploadStep, void, undefined> {
     let bytes = 0
     for await (const value of values) bytes += (value as { Stats?: { BlockBytesCount?: number } }).Stats?.BlockBytesCount ?? 0
-    const archives = this.#archives
+    const archives = this.#lease?.archives
     if (archives === undefined || archives.roots?.length === 0)
       throw invalid('the archive names no root: expected a CAR file with at least one')
     for await (const { cid, error } of importedRoots(this.#parts.kubo, archives, { signal })) {

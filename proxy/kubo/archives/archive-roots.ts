@@ -11,11 +11,13 @@ import type { Cid } from '../../../src/types.ts'
 /** A file of version 2 begins with these 11 bytes. 16 bytes of flags follow, then the offset and the size of the version 1 data. */
 const v2Pragma = Buffer.from('0aa16776657273696f6e02', 'hex')
 const dataOffsetPosition = 27
-export const v2HeaderBytes = 51
+const v2HeaderBytes = 51
 
-/** Where a file has its data of version 1. @throws RangeError if `beginning` ends within a header of version 2 */
-export function dataRangeOf(beginning: Buffer): { readonly start: number; readonly end: number } {
-  if (!beginning.subarray(0, v2Pragma.length).equals(v2Pragma)) return { start: 0, end: Number.POSITIVE_INFINITY }
+/** Where a file has its data of version 1. `undefined` if `beginning` is too short to tell. */
+export function dataRangeOf(beginning: Buffer): { readonly start: number; readonly end: number } | undefined {
+  const compared = beginning.subarray(0, v2Pragma.length)
+  if (!compared.equals(v2Pragma.subarray(0, compared.length))) return { start: 0, end: Number.POSITIVE_INFINITY }
+  if (beginning.length < v2HeaderBytes) return undefined
   const start = Number(beginning.readBigUInt64LE(dataOffsetPosition))
   return { start, end: start + Number(beginning.readBigUInt64LE(dataOffsetPosition + 8)) }
 }
@@ -26,7 +28,7 @@ export function dataRangeOf(beginning: Buffer): { readonly start: number; readon
  */
 export function archiveRoots(beginning: Buffer): readonly Cid[] | undefined {
   try {
-    const header = beginning.subarray(dataRangeOf(beginning).start)
+    const header = beginning.subarray(dataRangeOf(beginning)?.start ?? beginning.length)
     const [_length, lengthBytes] = varint.decode(header)
     // In CBOR a CID has tag 42 and begins with a zero byte.
     const tags = { 42: (read: () => unknown) => cidFromBytes((read() as Uint8Array).subarray(1)) }

@@ -4,7 +4,7 @@ import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { storedButNotPinned } from '../../../src/text/stored-upload.ts'
 import type { Cid } from '../../../src/types.ts'
 import { kuboError, type Upstream } from '../http/upstream.ts'
-import type { ArchiveForm } from './archive-form.ts'
+import type { ImportedBlocks } from '../leases/imported-blocks.ts'
 
 type Kubo = Pick<Upstream, 'text'>
 
@@ -23,10 +23,10 @@ const searchMs = 60_000
  */
 export async function* importedRoots(
   kubo: Kubo,
-  { roots }: ArchiveForm,
+  { roots }: Pick<ImportedBlocks, 'roots'>,
   { signal }: Abortable
 ): AsyncGenerator<ImportedRoot, void, undefined> {
-  if (roots === undefined) throw kuboError('nothing was pinned, because the roots of an archive cannot be read: its header may have 1 MiB')
+  if (roots === undefined) throw kuboError('nothing was pinned, because the roots of an archive cannot be read: its header may have 8 MiB')
   for (const cid of roots) {
     const block = await missingIn(kubo, 'block/stat', cid, { signal })
     signal?.throwIfAborted()

@@ -14,7 +14,6 @@ import { UploadMeter } from '../../http/upload-meter.ts'
 import { Gate } from '../access/gate.ts'
 import { HeadTranslator } from '../access/head-translator.ts'
 import type { Ports } from '../access/origins.ts'
-import { ArchiveForm } from '../archives/archive-form.ts'
 import { readLeafFormat } from '../failover/import-settings.ts'
 import type { MemberRelay } from '../failover/member-relay.ts'
 import { ReplayableExchange } from '../failover/replayable-exchange.ts'
@@ -236,7 +235,6 @@ export class CommandRunner {
     const { call } = context
     const upload = command.isForCluster?.(call) === false ? withoutPins(command.upload) : command.upload
     const form = formOf(head.headers)
-    const archives = upload.takesArchives && typeof form !== 'string' ? new ArchiveForm(form.boundary) : undefined
     let meter: UploadMeter | undefined
     using held = new DisposableStack()
     let lease: UploadLease | undefined
@@ -285,7 +283,6 @@ export class CommandRunner {
       tap,
       lease,
       meter,
-      archives,
       checkEntry,
       handOver,
       pinTimeoutMs: this.#settings.pinTimeoutMs,

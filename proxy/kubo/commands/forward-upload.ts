@@ -11,7 +11,6 @@ import type { PinOptions } from '../../../src/types.ts'
 import { FormRoots } from '../../http/form-roots.ts'
 import { afterBody, reverseProxyOf } from '../../http/reverse-proxy.ts'
 import type { UploadMeter } from '../../http/upload-meter.ts'
-import type { ArchiveForm } from '../archives/archive-form.ts'
 import { explainPinFailure, importedRoots } from '../archives/missing-block.ts'
 import type { Exchange } from '../http/exchange.ts'
 import { endToEndHeaders, type Header } from '../http/head.ts'
@@ -42,7 +41,6 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'>, P
   readonly node: Pick<Upstream, 'send' | 'text' | 'unreachable'>
   readonly abandoned: AbandonedUploads
   readonly meter: UploadMeter | undefined
-  readonly archives: ArchiveForm | undefined
   readonly tap: UploadTap | undefined
   readonly lease: UploadLease | undefined
   /** Counts bytes before Kubo gets them. `signal` aborts if the disk has no room for them. */
@@ -55,7 +53,8 @@ interface ForwardParts extends CallContext, Pick<UploadContext, 'checkEntry'>, P
 }
 
 export async function forwardUpload(upload: Upload, parts: ForwardParts): Promise<void> {
-  const { request, signal, abandoned, archives, lease, tap, node } = parts
+  const { request, signal, abandoned, lease, tap, node } = parts
+  const archives = upload.takesArchives ? lease?.archives : undefined
   const sent: SentBody = { form: formRootsOf(parts), isWhole: false }
   const roots = new KuboRoots(parts, { pin: parts.pin, isUnchecked: upload.isUnchecked, mayKeep: mayKeepRoots(upload, parts) })
   const rootOf = upload.rootFinder(sent.form)
@@ -125,12 +124,11 @@ interface SentBody {
 
 /** The client's body, which each part that follows the upload sees on its way. If it throws, Kubo still names the roots that it has stored. */
 async function* inspectedBody(parts: ForwardParts, sent: SentBody): AsyncGenerator<Buffer, void, undefined> {
-  const { exchange, call, signal, meter, archives, tap, lease, count } = parts
+  const { exchange, call, signal, meter, tap, lease, count } = parts
   for await (const bytes of exchange.body()) {
     count(bytes.length)
     signal.throwIfAborted()
     if (meter?.read(bytes) === false) throw meter.refusal
-    archives?.read(bytes)
     if (call.name === 'add') sent.form.read(bytes)
     tap?.read(bytes)
     lease?.read(bytes)

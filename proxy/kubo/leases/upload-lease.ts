@@ -17,13 +17,14 @@ export interface LeasedUpload extends LeaseOptions {
 export class UploadLease implements Disposable {
   /** It is disposed of with this. */
   readonly permit: UploadPermit | undefined
+  /** Only for an import. */
+  readonly archives: ImportedBlocks | undefined
   readonly #leases: Pick<LeaseApi, 'onUploaded'>
   readonly #pins: boolean
   /** Whether the CIDs in the answer lead only to blocks that were uploaded or pinned. A single node may link to any content. */
   readonly #namesWholeContent: boolean
   /** Kubo stores every upload without a pin. */
   readonly #lease: Lease
-  readonly #archives: ImportedBlocks | undefined
   #hasNamed = false
   #hasUnpinnedRoot = false
   #outcome: 'stored' | 'failed' | undefined
@@ -40,7 +41,7 @@ export class UploadLease implements Disposable {
     this.#pins = pins
     this.#namesWholeContent = pins || command === 'add'
     this.#lease = lease
-    this.#archives = command === 'dag/import' ? new ImportedBlocks(boundary ?? '', leases) : undefined
+    this.archives = command === 'dag/import' ? new ImportedBlocks(boundary ?? '', leases) : undefined
   }
 
   /**
@@ -66,12 +67,12 @@ export class UploadLease implements Disposable {
 
   /** Call it with each piece of the form that Kubo gets. */
   read(bytes: Buffer): void {
-    if (!this.#hasEnded) this.#archives?.read(bytes)
+    if (!this.#hasEnded) this.archives?.read(bytes)
   }
 
   /** Call it with each line of Kubo's answer, in JSON. */
   onLine(line: string): void {
-    const hasFailed = this.#archives !== undefined && /"PinErrorMsg":"[^"]/.test(line)
+    const hasFailed = this.archives !== undefined && /"PinErrorMsg":"[^"]/.test(line)
     this.#hasUnpinnedRoot ||= hasFailed
     for (const cid of hasFailed ? [] : cidsIn(line)) {
       this.#hasNamed = true
@@ -108,8 +109,8 @@ export class UploadLease implements Disposable {
     const lease = this.#lease
     if (this.#hasEnded || this.#outcome === undefined || this.#extensions > 0) return
     this.#hasEnded = true
-    const isCovered = this.#hasNamed && !this.#hasUnpinnedRoot && (this.#archives?.areBelowRoots ?? true)
-    if (this.#outcome === 'failed' || isCovered || this.#archives?.keepBy(lease)) lease.markKnown()
+    const isCovered = this.#hasNamed && !this.#hasUnpinnedRoot && (this.archives?.areBelowRoots ?? true)
+    if (this.#outcome === 'failed' || isCovered || this.archives?.keepBy(lease)) lease.markKnown()
     lease[Symbol.dispose]()
   }
 }

@@ -4,12 +4,12 @@ import type { Block } from '../../../src/blocks/types.ts'
 import { isFault } from '../../../src/errors.ts'
 import { blockBuffer, recycle } from '../../../src/runtime/chunks.ts'
 import type { Cid } from '../../../src/types.ts'
-import { archiveRoots, dataRangeOf, v2HeaderBytes } from '../archives/archive-roots.ts'
+import { archiveRoots, dataRangeOf } from '../archives/archive-roots.ts'
 
 export class ArchiveBlocks {
   readonly #sections = new SectionReader(blockBuffer)
   #beginning = Buffer.alloc(0)
-  #data: ReturnType<typeof dataRangeOf> | undefined
+  #data: ReturnType<typeof dataRangeOf>
   #hasHeader = false
   #isMalformed = false
   #roots: readonly Cid[] | undefined
@@ -31,9 +31,8 @@ export class ArchiveBlocks {
   read(bytes: Buffer, offset: number, onBlock: ((block: Block) => void) | undefined): void {
     if (this.#data === undefined) {
       this.#beginning = Buffer.concat([this.#beginning, bytes])
-      if (this.#beginning.length < v2HeaderBytes) return
       this.#data = dataRangeOf(this.#beginning)
-      return this.read(this.#beginning, 0, onBlock)
+      return this.#data && this.read(this.#beginning, 0, onBlock)
     }
     if (this.#isMalformed) return
     const data = bytes.subarray(Math.max(0, this.#data.start - offset), Math.max(0, this.#data.end - offset))

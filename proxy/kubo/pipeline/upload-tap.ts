@@ -30,7 +30,6 @@ export interface TappedUpload extends PlannedPin {
 /** The blocks before this are left to `pin/add`, so that a small upload costs no hashing and no call. */
 const largeBytes = 2 << 20
 const sha256Code = 0x12
-const headLengthMax = 8_192
 const settingsTimeoutMs = 5_000
 
 export class UploadTap implements Disposable {
@@ -47,7 +46,6 @@ export class UploadTap implements Disposable {
   #isReading = true
   #pipeline: UploadPipeline | undefined
   #leaves: LeafCutter | undefined
-  #head = ''
   /** The part that is passing, if it is a file. */
   #file: { offset: number; readonly archive: ArchiveBlocks | undefined } | undefined
 
@@ -56,8 +54,7 @@ export class UploadTap implements Disposable {
     this.#upload = upload
     this.#smallFiles = upload.command === 'add' ? new SmallFiles(root => parts.uploads.expectRoot?.(root)) : undefined
     this.#form = new FormParts(upload.boundary, {
-      onHead: bytes => (this.#head += bytes.toString('latin1', 0, headLengthMax - this.#head.length)),
-      onPart: () => this.#beginPart(),
+      onPart: head => this.#beginPart(head),
       onContent: bytes => this.#readContent(bytes),
       onPartEnd: () => {
         this.#smallFiles?.endPart()
@@ -107,11 +104,10 @@ export class UploadTap implements Disposable {
     }
   }
 
-  #beginPart(): void {
-    const isFile = !/^content-type:\s*(application\/(x-directory|symlink)|multipart\/)/im.test(this.#head)
+  #beginPart(head: string): void {
+    const isFile = !/^content-type:\s*(application\/(x-directory|symlink)|multipart\/)/im.test(head)
     this.#file = isFile ? { offset: 0, archive: this.#upload.command === 'add' ? undefined : new ArchiveBlocks() } : undefined
-    this.#smallFiles?.beginPart(this.#head, { isFile })
-    this.#head = ''
+    this.#smallFiles?.beginPart(head, { isFile })
   }
 
   #readContent(bytes: Buffer): void {
