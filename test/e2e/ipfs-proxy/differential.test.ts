@@ -48,6 +48,8 @@ describe('nobody can tell the proxy from Kubo', () => {
       const skip = one.since !== undefined && !isAtLeast(version, one.since) && `Kubo ${version} does not have this option`
       await t.test(one.title, { skip }, async () => {
         const found = await ask(one, kubo, proxy)
+        // The peer reads the root of MFS at intervals, which stores that root. Both Kubos must have the same blocks whenever it does.
+        if (one.title.includes('files')) await Promise.all([kubo, proxy].map(side => side.kubo.call('files/stat?arg=/')))
         const wrong = found.filter(difference => {
           const entry = isAllowed(one.title, difference, allowed) ?? isAllowed(one.title, difference, pending)
           if (entry) used.add(entry)
