@@ -31,8 +31,8 @@ interface AgreedPin {
   lastBlockMs: number
   /** The longest time without a new block that has ended. A new block cannot undo a collection. */
   stalledMs: number
-  /** The time without a new block of the earlier versions from which it has taken a block over. */
-  readonly inheritedIdleMs: number
+  /** How long before it the earliest version was agreed from which it has taken a block over. */
+  readonly inheritedMs: number
 }
 
 interface Upload {
@@ -99,12 +99,12 @@ export class KeptBlocks {
     const { kubos } = this.#world
     const isComplete = kubos.some(({ pins }) => pins.has(root.cid))
     const countsOn = new Map<Cid, Basis>()
-    let inheritedIdleMs = 0
+    let inheritedMs = 0
     for (const { cid } of blocksOf(root)) {
       const basis = isComplete ? 'it has had' : this.#basisOf(cid)
-      const idleMs = basis === 'was kept for an earlier version' ? Math.min(...this.#pinsCountingOn(cid).map(pin => this.#idleMs(pin))) : 0
-      if (basis && idleMs < hourMs - slackMs) countsOn.set(cid, basis)
-      inheritedIdleMs = Math.max(inheritedIdleMs, idleMs)
+      const ageMs = basis === 'was kept for an earlier version' ? Math.min(...this.#pinsCountingOn(cid).map(pin => this.#claimAgeMs(pin))) : 0
+      if (basis && ageMs < hourMs - slackMs) countsOn.set(cid, basis)
+      inheritedMs = Math.max(inheritedMs, ageMs)
       for (const { uploads } of this.#disks.values()) uploads.delete(cid)
     }
     const agreedMs = this.#nowMs
@@ -117,7 +117,7 @@ export class KeptBlocks {
       isComplete,
       lastBlockMs: agreedMs,
       stalledMs: 0,
-      inheritedIdleMs
+      inheritedMs
     })
   }
 
@@ -126,8 +126,8 @@ export class KeptBlocks {
     return [...this.#pins.values()].filter(pin => kubos.length > 0 && kubos.every(kubo => this.#isCountedOn(pin, kubo, cid)))
   }
 
-  #idleMs({ inheritedIdleMs, lastBlockMs }: AgreedPin): number {
-    return inheritedIdleMs + this.#nowMs - lastBlockMs
+  #claimAgeMs({ inheritedMs, agreedMs }: AgreedPin): number {
+    return inheritedMs + this.#nowMs - agreedMs
   }
 
   #basisOf(cid: Cid): Basis | undefined {

@@ -16,8 +16,6 @@ export interface ArrivingPinsParts {
 /** The lifetime of a pin that was removed before it had a complete copy. */
 interface Unfinished {
   readonly agreedAt: number
-  /** The pin may have got blocks until then. A time in which this peer has not looked at it counts as progress. */
-  readonly lastBlockAt: number
   readonly removedAt: number
   readonly owner: string | undefined
 }
@@ -75,8 +73,9 @@ export class ArrivingPins {
 
   /**
    * From when a claim has to count. A version may be replaced before it has arrived, and its successor then needs what it needed. So a pin
-   * inherits the claims of its owner's pins that were unfinished when it was agreed, and have been removed since. That goes back through
-   * at most an hour in which none of them got a block, or dead pins that come and go would keep all garbage for ever.
+   * inherits the claims of its owner's pins that were unfinished when it was agreed, and have been removed since. That goes back an hour
+   * at most, or dead and partial pins that come and go would keep all garbage for ever. Their progress is no criterion, because a pin that
+   * is removed soon cannot be told from one that was getting blocks.
    */
   inheritedSince({ since, owner }: Claim): number {
     const own = this.#unfinished.filter(one => one.owner === owner)
@@ -85,7 +84,7 @@ export class ArrivingPins {
       const overlapping = own.filter(({ removedAt }) => removedAt >= earliest)
       earliest = Math.min(earliest, ...overlapping.map(({ agreedAt }) => agreedAt))
     }
-    return Math.max(earliest, beforeIdleHour(since, own))
+    return Math.max(earliest, since - hourMs)
   }
 
   /** Call it before {@link idleMs} is asked about the pins. */
@@ -143,29 +142,9 @@ export class ArrivingPins {
   /** Beyond the bound, the shortest lifetimes go, because they add least to a claim. */
   #addUnfinished(pin: Pin): void {
     const nowMs = this.#parts.nowMs()
-    const [agreedAt, seen] = [this.agreedAt(pin), this.#latestProgress(pin.cid)]
-    const lastBlockAt = nowMs - (seen === undefined ? 0 : seenIdleMs(seen, agreedAt))
-    if (this.#unfinished.push({ agreedAt, lastBlockAt, removedAt: nowMs, owner: this.#parts.ownerOf(pin) }) <= unfinished.max) return
+    if (this.#unfinished.push({ agreedAt: this.agreedAt(pin), removedAt: nowMs, owner: this.#parts.ownerOf(pin) }) <= unfinished.max) return
     const recent = this.#unfinished.filter(({ removedAt }) => nowMs - removedAt < unfinished.ageMsMax)
     const lifetimeOf = ({ agreedAt, removedAt }: Unfinished): number => removedAt - agreedAt
     this.#unfinished = recent.sort((one, other) => lifetimeOf(other) - lifetimeOf(one)).slice(0, unfinished.max / 2)
   }
-}
-
-/** A pin of which no holder has reported a block was idle from the start, also before this peer first looked at it. */
-function seenIdleMs({ nodes, fetchedMs, lastBlockAt, checkedAt }: Progress, agreedAt: number): number {
-  return checkedAt - (nodes + fetchedMs === 0 ? agreedAt : lastBlockAt)
-}
-
-/** Going back from `since`, returns the moment from which there was a whole hour in which none of the pins was getting blocks. */
-function beforeIdleHour(since: number, pins: readonly Unfinished[]): number {
-  let reached = since
-  let leftMs = hourMs
-  for (const { agreedAt, lastBlockAt } of pins.toSorted((one, other) => other.lastBlockAt - one.lastBlockAt)) {
-    const idleMs = Math.max(0, reached - lastBlockAt)
-    if (idleMs > leftMs) break
-    leftMs -= idleMs
-    reached = Math.min(reached, agreedAt)
-  }
-  return reached - leftMs
 }

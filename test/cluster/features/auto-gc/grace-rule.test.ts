@@ -140,31 +140,18 @@ test('a pin inherits the claims of versions that were replaced before they had a
   assert.equal(Array.from({ length: 50 }, () => replace()).at(-1), 16)
 })
 
-test('pins that come and go pass a claim on through one hour without progress, and through any time with progress', async () => {
-  await fc.assert(
-    fc.asyncProperty(
-      fc.array(fc.record({ minutes: fc.integer({ min: 1, max: 200 }), isDead: fc.boolean() }), { maxLength: 12 }),
-      async versions => {
-        const { time, arriving, pin } = arrivingPin()
-        let previous = pin
-        /** The minutes in which the version of the time got no block. */
-        const idleMinutes: number[] = []
-        for (const { minutes, isDead } of versions) {
-          for (let minute = 1; minute <= minutes; minute++) {
-            if (isDead) idleMinutes.push(time.ms / minuteMs)
-            time.ms += minuteMs
-            const peers = new Map([['holder', { progress: { nodes: isDead ? 0 : minute } }]])
-            await arriving.watch([{ cid: previous.cid, peers }] as unknown as AsyncIterable<PinStatus>)
-          }
-          const next = { ...pin, cid: testCid(time.ms), timestamp: time.ms }
-          arriving.onPins([{ cid: next.cid, after: next } as PinChange, { cid: previous.cid, before: previous } as PinChange])
-          previous = next
-        }
-        const inheritedMinute = arriving.inheritedSince({ since: time.ms }) / minuteMs
-        const passedIdleMinutes = idleMinutes.filter(minute => minute >= inheritedMinute).length
-        assert.equal(passedIdleMinutes, Math.min(60, idleMinutes.length))
-        if (idleMinutes.length <= 60) assert.equal(inheritedMinute, 0)
+test('pins that come and go pass a claim on for one hour, however long each has stayed', () => {
+  fc.assert(
+    fc.property(fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 12 }), lifetimes => {
+      const { time, arriving, pin } = arrivingPin()
+      let previous = pin
+      for (const minutes of lifetimes) {
+        time.ms += minutes * minuteMs
+        const next = { ...pin, cid: testCid(time.ms), timestamp: time.ms }
+        arriving.onPins([{ cid: next.cid, after: next } as PinChange, { cid: previous.cid, before: previous } as PinChange])
+        previous = next
       }
-    )
+      assert.equal(arriving.inheritedSince({ since: time.ms }), Math.max(0, time.ms - hourMs))
+    })
   )
 })
