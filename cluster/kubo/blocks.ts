@@ -5,11 +5,12 @@ import { partsOf } from '../../src/blocks/cids.ts'
 import { sectionHead } from '../../src/blocks/sections.ts'
 import { hashNameOf, isEmptyBlock } from '../../src/blocks/verify.ts'
 import { isFault, tryParse } from '../../src/errors.ts'
+import { KuboError } from '../../src/kubo/kubo-error.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockFaultOf } from './block-faults.ts'
-import { KuboError, ResponseTooLong, type Transport } from './transport.ts'
+import { ResponseTooLong, type Transport } from './transport.ts'
 
 /** Time for a block to arrive from other nodes. */
 const blockMs = 60_000

@@ -5,13 +5,13 @@
 import { isRaw } from '../../src/blocks/cids.ts'
 import { flawOf } from '../../src/blocks/verify.ts'
 import { invalid } from '../../src/errors.ts'
+import { KuboError } from '../../src/kubo/kubo-error.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockFaultOf } from './block-faults.ts'
 import type { Kubo } from './kubo.ts'
 import type { KuboPin } from './kubo-pin.ts'
-import { KuboError } from './transport.ts'
 
 type CheckedKubo = Pick<Kubo, 'measure' | 'links' | 'hasPin' | 'batches'>
 

@@ -56,7 +56,7 @@ export class Denylist {
       const questions = this.#waiting.splice(0, cidsMax)
       const path = `refs?${questions.map(({ cid }) => `arg=${cid}&`).join('')}arg=${lastArgument}`
       const response = await this.#parts.transport.request({ path, idleMs: callMs }).catch(() => undefined)
-      const havePassed = response?.status === 500 && response.text.includes(`invalid path \\"${lastArgument}\\"`)
+      const havePassed = response?.status === 500 && response.body.includes(`invalid path \\"${lastArgument}\\"`)
       if (response === undefined) questions.push(...this.#waiting.splice(0))
       for (const { resolve } of questions) resolve(havePassed)
     }

@@ -1,10 +1,11 @@
 /** What Kubo knows about names: where IPNS names and DNSLink domains lead, and the hosts of its gateway. No call fetches a block. */
 import { z } from 'zod'
 import { type GatewayConfig, type OwnName, type Resolution, resolutionOf } from '../../src/api/gateway-hosts.ts'
+import { KuboError } from '../../src/kubo/kubo-error.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { tryPeerId } from '../../src/text/codec.ts'
 import { tryPath } from '../../src/text/ipfs-path.ts'
-import { KuboError, type Transport } from './transport.ts'
+import type { Transport } from './transport.ts'
 
 const resolved = z.object({ Path: z.string() })
 const flag = z.boolean().nullish()

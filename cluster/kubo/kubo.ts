@@ -8,6 +8,7 @@
 import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
 import { isFault, refused } from '../../src/errors.ts'
+import { KuboError } from '../../src/kubo/kubo-error.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { hasWrapped, parseRepoStat } from '../../src/kubo/repo-stat.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
@@ -36,7 +37,7 @@ import { SharedLookups } from './shared-lookups.ts'
 import { SharedUnpins } from './shared-unpins.ts'
 import { StallTimeout } from './stall-timeout.ts'
 import { Swarm } from './swarm.ts'
-import { badResponse, hasStalled, KuboError, Transport, type TransportSettings } from './transport.ts'
+import { badResponse, hasStalled, Transport, type TransportSettings } from './transport.ts'
 
 export interface KuboSettings extends TransportSettings {
   /** A pin fails after this time without a new block, and is tried again later. Within this time Kubo is called several times. */
@@ -295,7 +296,8 @@ export class Kubo implements AsyncDisposable {
   async nameOf({ cid, mode }: KuboPin, { isLikely, signal }: LookupOptions = {}): Promise<string | null> {
     if (isLikely && mode === 'recursive') return this.#sharedLookups.nameOf(cid, { signal })
     const path = `pin/ls?arg=${cid}&type=${mode}&names=true`
-    const { status, text } = await this.#transport.request({ path, idleMs: this.#settings.requestTimeoutMs, signal })
+    const { status, body } = await this.#transport.request({ path, idleMs: this.#settings.requestTimeoutMs, signal })
+    const text = body.toString()
     if (status === 200) return Object.values(this.#transport.parse(text, schemas.pinLookup).Keys)[0]?.Name ?? ''
     // This runs for each new pin, and the usual answer is no. So do not create an error for it.
     if (text.includes('is not pinned"')) return null

@@ -4,12 +4,13 @@ import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import { blockCidOf, isRaw, rawCodec, withCodec } from '../../src/blocks/cids.ts'
 import { isFault } from '../../src/errors.ts'
+import { KuboError } from '../../src/kubo/kubo-error.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
 import { parseCid, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockFaultOf, type FaultyBlock, faultyBlock } from './block-faults.ts'
-import { KuboError, type Transport } from './transport.ts'
+import type { Transport } from './transport.ts'
 
 interface WalkOptions extends Abortable {
   /** A block that Kubo has, and cannot decode, is an error. Otherwise it has no links. */

@@ -104,9 +104,9 @@ export class Swarm {
   async udpTransports(names: readonly string[], { signal }: Abortable): Promise<readonly string[] | null> {
     const addressOf = (name: string) => `/ip4/0.0.0.0/udp/9/${name}`
     const query = queryOf([absentTransport, ...names].map(name => `${addressOf(name)}/p2p/${nobody}`))
-    const { text } = await this.#transport.request({ path: `swarm/connect?${query}&timeout=${searchMs}ms`, signal })
-    if (text.includes('deadline exceeded')) throw new ClusterError({ code: 'timeout' }, 'Kubo is too busy to name its transports')
-    const isAbsent = (name: string) => text.includes(`[${addressOf(name)}] no transport for protocol`)
+    const { body } = await this.#transport.request({ path: `swarm/connect?${query}&timeout=${searchMs}ms`, signal })
+    if (body.includes('deadline exceeded')) throw new ClusterError({ code: 'timeout' }, 'Kubo is too busy to name its transports')
+    const isAbsent = (name: string) => body.includes(`[${addressOf(name)}] no transport for protocol`)
     return isAbsent(absentTransport) ? names.filter(name => !isAbsent(name)) : null
   }
 

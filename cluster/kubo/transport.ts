@@ -6,12 +6,13 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import type { Readable } from 'node:stream'
-import { StringDecoder } from 'node:string_decoder'
+import { Readable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Dispatcher } from 'undici'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { KuboError } from '../../src/kubo/kubo-error.ts'
+import { LineSplitter } from '../../src/kubo/lines.ts'
 import { isFromReverseProxy } from '../../src/kubo/reverse-proxy.ts'
 import { Agent, watchedConnector } from '../../src/runtime/http-agent.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
@@ -32,8 +33,10 @@ interface Call extends Abortable {
   readonly path: string
   /** Called for each JSON line of a response with status 200. If it throws, the call ends. @returns whether the line shows progress */
   readonly onLine?: (line: unknown) => boolean
-  /** Gets the body of a response with status 200, in place of its text. If it throws, the call ends. */
-  readonly onBytes?: (chunk: Buffer) => void
+  /** Gets the body of a response with status 200, which is then not collected. It may pause the response. */
+  readonly onBytes?: (chunk: Buffer, controller: Dispatcher.DispatchController) => void
+  /** The call fails if the body of a response with status 200 is collected, and is longer than this. */
+  readonly bytesMax?: number
   /** The parts of a file to upload. */
   readonly file?: readonly Uint8Array[] | undefined
   /** The call is aborted after this time without progress. */
@@ -46,9 +49,9 @@ interface Call extends Abortable {
 
 interface Response {
   readonly status: number
-  /** The whole body. Empty if it was read line by line. */
-  readonly text: string
-  /** The error in the trailer. Empty if there is none. */
+  /** The whole body. It is empty if `onLine` or `onBytes` has got it. */
+  readonly body: Buffer
+  /** The error in the trailer. It is empty if there is none. */
   readonly streamError: string
 }
 
@@ -57,11 +60,12 @@ interface Response {
  * event loop a turn after this many lines. Otherwise a list of Kubo's pins stops heartbeats for seconds, and the leader is deposed.
  */
 const linesPerTurn = 500
-/** Upper bounds, in characters, for a body that is read as a whole, and for one line. */
-const textMax = 16 << 20
-const lineMax = 4 << 20
+/** A body that is read as a whole may be this long, unless the call has a limit of its own. */
+const bodyBytesMax = 16 << 20
 /** The parts of an upload are joined if they are smaller on average. */
 const joinedBytesMax = 64 << 10
+/** One object serves all calls, because creating an error takes longer than a small call. */
+const readerLeft = new Error('the response is no longer needed')
 
 export class Transport implements AsyncDisposable {
   readonly #settings: TransportSettings
@@ -103,19 +107,18 @@ export class Transport implements AsyncDisposable {
   async request(call: Call): Promise<Response> {
     try {
       const response = await this.#dispatch(call)
-      if (!(call.mayTakeLong && response.status === 504)) rejectProxyStatus(response.status)
+      const { status } = response
+      if (isFromReverseProxy(status) && !(call.mayTakeLong && status === 504))
+        throw new Error(`a proxy in front of it answers with status ${status}`)
       return response
     } catch (error) {
       throw error instanceof Stalled ? this.#timeout(call.idleMs, error) : this.#translate(error, call.signal)
     }
   }
 
-  /** @returns the body. Empty if it was read line by line @throws {@link KuboError}, and the errors of {@link request} */
+  /** @returns the body as text, which is empty if it was read line by line @throws {@link KuboError}, and the errors of {@link request} */
   async call(call: Call): Promise<string> {
-    const { status, text, streamError } = await this.request(call)
-    if (status !== 200) throw new KuboError(status, text)
-    if (streamError) throw new KuboError(status, streamError)
-    return text
+    return bodyOf(await this.request(call)).toString()
   }
 
   /** A call with a short JSON response and a time limit. The timer ends with the call, so that it does not wake an idle peer. */
@@ -139,27 +142,28 @@ export class Transport implements AsyncDisposable {
   }
 
   /** A call with a binary response, which may upload a file. @throws like {@link call}, also if the response exceeds `bytesMax` */
-  async bytes(
-    path: string,
-    { file, bytesMax, signal }: { readonly file?: readonly Uint8Array[]; readonly bytesMax: number } & Abortable
-  ): Promise<Uint8Array> {
-    const chunks: Buffer[] = []
-    let length = 0
-    const onBytes = (chunk: Buffer): void => {
-      length += chunk.length
-      if (length > bytesMax) throw new ResponseTooLong(bytesMax)
-      chunks.push(chunk)
-    }
-    await this.call({ path, file, onBytes, signal })
-    return Buffer.concat(chunks)
+  async bytes(path: string, options: Pick<Call, 'file' | 'bytesMax' | 'signal'>): Promise<Uint8Array> {
+    return bodyOf(await this.request({ path, ...options }))
   }
 
-  /** A call with a binary response of any length, and with backpressure. @throws like {@link call} */
-  async *chunks(path: string, { signal }: Abortable): AsyncIterable<readonly Uint8Array[]> {
+  /** A call with a binary response of any length, and with backpressure. @throws like {@link call}, after all bytes that came before the error */
+  async *chunks(path: string, { signal }: Abortable): AsyncIterable<readonly Buffer[]> {
+    using limit = new AbortScope([signal])
+    let controller: Dispatcher.DispatchController | undefined
+    const body = new Readable({ read: () => controller?.resume() })
+    const onBytes: Call['onBytes'] = (chunk, flow) => {
+      controller = flow
+      if (!body.push(chunk)) flow.pause()
+    }
+    const ended = this.call({ path, onBytes, signal: limit.signal })
+    const endBody = (): boolean => body.push(null)
+    ended.then(endBody, endBody)
     try {
-      yield* this.#read(unjoined, { path, signal })
-    } catch (error) {
-      throw this.#translate(error, signal)
+      yield* unjoined(body)
+      await ended
+    } finally {
+      // If the consumer stops early, Kubo notices the closed connection and stops too.
+      limit.abort(readerLeft)
     }
   }
 
@@ -167,18 +171,19 @@ export class Transport implements AsyncDisposable {
   async *stream<T>(path: string, schema: z.ZodType<T>, { signal, idleMs }: Abortable & { readonly idleMs?: number }): AsyncIterable<T> {
     using limit = new AbortScope([signal])
     const timer = idleMs === undefined ? undefined : setTimeout(() => limit.abort(this.#timeout(idleMs)), idleMs).unref()
-    const lines = new JsonLines()
+    const lines = new LineSplitter()
     let count = 0
     try {
-      for await (const chunk of this.#body(path, limit.signal))
-        for (const line of lines.push(chunk)) {
+      for await (const chunks of this.chunks(path, limit))
+        for (const line of documentsOf(lines, chunks)) {
+          limit.signal.throwIfAborted()
           timer?.refresh()
           if (++count % linesPerTurn === 0) await nextTurn()
           yield schema.parse(line)
           // The time that the consumer has taken does not count.
           timer?.refresh()
         }
-      for (const line of lines.end()) yield schema.parse(line)
+      for (const line of lastDocumentOf(lines)) yield schema.parse(line)
     } catch (error) {
       throw this.#translate(error, limit.signal)
     } finally {
@@ -190,42 +195,20 @@ export class Transport implements AsyncDisposable {
     await this.#agent.destroy()
   }
 
-  /** The chunks of a successful response. */
-  #body(path: string, signal: AbortSignal | undefined): AsyncIterable<Buffer> {
-    return this.#read<Buffer>(body => body, { path, signal })
-  }
-
-  async *#read<T>(itemsOf: (body: Readable) => AsyncIterable<T>, { path, signal }: Pick<Call, 'path' | 'signal'>): AsyncIterable<T> {
-    const request = { origin: this.#origin, path: `/api/v0/${path}`, method: 'POST', headers: this.#headers } as const
-    const { statusCode, body, trailers } = await this.#agent.request({ ...request, ...(signal && { signal }) })
-    try {
-      if (statusCode !== 200) {
-        const text = (await readAtMost(textMax, body)).toString()
-        rejectProxyStatus(statusCode)
-        throw new KuboError(statusCode, text)
-      }
-      yield* itemsOf(body)
-      const streamError = trailers['x-stream-error']
-      if (streamError) throw new KuboError(statusCode, streamError)
-    } finally {
-      // If the consumer stops early, Kubo notices the closed connection and stops too.
-      body.destroy()
-    }
-  }
-
   /**
-   * Uses undici's dispatcher directly, because streams and combined signals would cost more than the rest of a pin. There is no
+   * Uses undici's dispatcher directly, because streams and combined signals would cost more than the rest of a pin. `onLine` has no
    * backpressure, so a long list needs {@link stream}.
    *
    * @throws the signal's reason, `Stalled`, SyntaxError if a line is not JSON, or an error of undici
    */
-  #dispatch({ path, file, signal, onLine, onBytes, idleMs, shouldKeepWaiting }: Call): Promise<Response> {
+  #dispatch({ path, file, signal, onLine, onBytes, bytesMax = bodyBytesMax, idleMs, shouldKeepWaiting }: Call): Promise<Response> {
     if (signal?.aborted) return Promise.reject(signal.reason)
     const { promise, resolve, reject } = Promise.withResolvers<Response>()
-    const lines = new JsonLines()
+    const lines = new LineSplitter()
+    const body: Buffer[] = []
     let controller: Dispatcher.DispatchController | undefined
     let status = 0
-    let text = ''
+    let length = 0
     let progressLines = 0
     let isSettled = false
     const cleanUp = () => {
@@ -248,7 +231,7 @@ export class Transport implements AsyncDisposable {
     }
     const timer = idleMs === undefined ? undefined : setTimeout(() => void onIdle(), idleMs).unref()
     signal?.addEventListener('abort', onAbort, { once: true })
-    const read = (documents: readonly unknown[]) => {
+    const read = (documents: Iterable<unknown>) => {
       for (const document of documents) {
         if (!onLine?.(document)) continue
         progressLines++
@@ -272,20 +255,22 @@ export class Transport implements AsyncDisposable {
         onResponseStart(_controller, statusCode) {
           status = statusCode
         },
-        onResponseData(_controller, chunk) {
+        onResponseData(flow, chunk) {
+          const limit = status === 200 ? bytesMax : bodyBytesMax
           try {
-            if (onLine && status === 200) read(lines.push(chunk))
-            else if (onBytes && status === 200) onBytes(chunk)
-            else if ((text += lines.decoder.write(chunk)).length > textMax) throw new ResponseTooLong(textMax)
+            if (onLine && status === 200) read(documentsOf(lines, [chunk]))
+            else if (onBytes && status === 200) onBytes(chunk, flow)
+            else if ((length += chunk.length) > limit) throw new ResponseTooLong(limit)
+            else body.push(chunk)
           } catch (error) {
             fail(error)
           }
         },
         onResponseEnd(_controller, trailers) {
           try {
-            read(lines.end())
+            read(lastDocumentOf(lines))
             cleanUp()
-            resolve({ status, text, streamError: String(trailers?.['x-stream-error'] ?? '') })
+            resolve({ status, body: Buffer.concat(body), streamError: String(trailers?.['x-stream-error'] ?? '') })
           } catch (error) {
             fail(error)
           }
@@ -319,30 +304,6 @@ export class Transport implements AsyncDisposable {
   }
 }
 
-/** An error response, with Kubo's message, which clients rely on. */
-export class KuboError extends ClusterError {
-  /** Kubo ran the command, and it failed. `false` if Kubo refused the call, or a proxy answered. Not in `fault`, which is part of the API. */
-  readonly hasCommandFailed: boolean
-
-  constructor(status: number, text: string) {
-    const body = errorBodyOf(text)
-    const message = (body?.Message ?? text.trim()) || `Kubo answered with status ${status}`
-    super({ code: 'kubo_error', status, kuboCode: body?.Code ?? 0 }, message)
-    this.hasCommandFailed = status === 200 || (status === 500 && body !== null)
-  }
-}
-
-const errorBody = z.object({ Message: z.string(), Code: z.number().optional() })
-
-/** `null` for plain text, which Kubo sends if it refuses a call before running the command. */
-function errorBodyOf(text: string): z.infer<typeof errorBody> | null {
-  try {
-    return errorBody.parse(JSON.parse(text))
-  } catch {
-    return null
-  }
-}
-
 /** The error for a response that is incomplete, or not what Kubo should have sent. */
 export function badResponse(message: string): ClusterError {
   return new ClusterError({ code: 'kubo_error', status: 200, kuboCode: 0 }, message)
@@ -361,19 +322,11 @@ export function hasStalled(error: unknown): boolean {
   return isFault(error, 'timeout') && error.cause instanceof Stalled
 }
 
-function rejectProxyStatus(status: number): void {
-  if (isFromReverseProxy(status)) throw new Error(`a proxy in front of it answers with status ${status}`)
-}
-
-async function readAtMost(bytesMax: number, body: AsyncIterable<Buffer>): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of body) {
-    length += chunk.length
-    if (length > bytesMax) throw new ResponseTooLong(bytesMax)
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks)
+/** @throws {@link KuboError} if Kubo has reported an error */
+function bodyOf({ status, body, streamError }: Response): Buffer {
+  if (status !== 200) throw new KuboError(status, body.toString())
+  if (streamError) throw new KuboError(status, streamError)
+  return body
 }
 
 /** Headers and body of a form with one file. */
@@ -389,21 +342,13 @@ function multipart(file: readonly Uint8Array[], headers: Readonly<Record<string,
   }
 }
 
-/** Parses newline-delimited JSON that arrives in chunks. Its methods throw SyntaxError. */
-class JsonLines {
-  readonly decoder = new StringDecoder()
-  #rest = ''
+/** Yields the JSON documents whose lines the chunks complete. @throws SyntaxError */
+function* documentsOf(lines: LineSplitter, chunks: readonly Buffer[]): Iterable<unknown> {
+  for (const chunk of chunks) for (const line of lines.split(chunk)) if (line.length > 0) yield JSON.parse(line.toString())
+}
 
-  /** @returns the documents that `chunk` completes */
-  push(chunk: Buffer): readonly unknown[] {
-    const lines = (this.#rest + this.decoder.write(chunk)).split('\n')
-    this.#rest = lines.pop() ?? ''
-    if (this.#rest.length > lineMax) throw new SyntaxError('a line is too long')
-    return lines.filter(line => line !== '').map(line => JSON.parse(line))
-  }
-
-  /** @returns the last document, if no line break ended it */
-  end(): readonly unknown[] {
-    return this.#rest.trim() === '' ? [] : [JSON.parse(this.#rest)]
-  }
+/** @returns the last document, if no line break ended it @throws SyntaxError */
+function lastDocumentOf(lines: LineSplitter): readonly unknown[] {
+  const rest = lines.takeRest().toString()
+  return rest.trim() === '' ? [] : [JSON.parse(rest)]
 }

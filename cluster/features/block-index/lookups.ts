@@ -1,11 +1,11 @@
 /** What a member answers about its own blocks and copies. Its Kubo fetches nothing for that. */
 import { z } from 'zod'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import { cidBytes } from '../../../src/text/codec.ts'
 import type { Cid, Pin } from '../../../src/types.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
-import { KuboError } from '../../kubo/transport.ts'
 import { binaryCid, type Decoded, endpoint, tuple } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import type { Pinset } from '../../state/pinset.ts'

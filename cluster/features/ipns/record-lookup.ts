@@ -1,11 +1,11 @@
 /** Looks up IPNS records in the network, through the Kubo of this peer or of another member. */
 import { z } from 'zod'
 import { ClusterError, isFault, tryParse } from '../../../src/errors.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import { type Abortable, AbortScope } from '../../../src/runtime/lifetime.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
 import type { KuboNames } from '../../kubo/kubo-names.ts'
-import { KuboError } from '../../kubo/transport.ts'
 import { type Decoded, endpoint } from '../../net/endpoint.ts'
 import type { Rpc } from '../../net/rpc.ts'
 import { type RecordData, verifiedRecord } from './ipns-record.ts'

@@ -7,6 +7,7 @@ import { open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CID } from 'multiformats/cid'
 import { refused } from '../../../src/errors.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
 import { readBytesIfExists, syncFolder } from '../../../src/runtime/files.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -14,7 +15,6 @@ import { asRaw, cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { blockFaultOf } from '../../kubo/block-faults.ts'
 import type { Blocks } from '../../kubo/blocks.ts'
-import { KuboError } from '../../kubo/transport.ts'
 
 /** Kubo imports no larger block. */
 const blockBytesMax = 8 << 20

@@ -6,6 +6,7 @@
  * The upload of a token with a quota of bytes is metered on its way, also if it pins nothing, and is cut off when it passes the limit.
  */
 import { type ClusterError, isFault } from '../../../src/errors.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import type { HttpRequest, ResponseHead } from '../../../src/runtime/http-call.ts'
 import type { PinOptions } from '../../../src/types.ts'
 import { FormRoots } from '../../http/form-roots.ts'
@@ -18,7 +19,7 @@ import { endToEndHeaders, type Header } from '../http/head.ts'
 import type { PassedRequest } from '../http/pass-through.ts'
 import { headerText } from '../http/response-writer.ts'
 import { changedQuery, readQuery, splitTarget } from '../http/target.ts'
-import { kuboError, kuboFailure, type Upstream } from '../http/upstream.ts'
+import { kuboError, type Upstream } from '../http/upstream.ts'
 import type { UploadLease } from '../leases/upload-lease.ts'
 import type { UploadTap } from '../pipeline/upload-tap.ts'
 import { formOf } from './arguments.ts'
@@ -199,7 +200,7 @@ async function sendRefusal(
   if (!answer.isWhole) response.abort()
   else if (call.format !== 'json' && isError) {
     new CommandAnswer(response, { format: call.format, isStream: false, headers: ownHeaders(headers) }).fail(
-      kuboFailure(head.status, JSON.parse(body), body)
+      new KuboError(head.status, body)
     )
   } else if (headers.some(([name]) => /^trailer$/i.test(name))) {
     response.begin(head.status, headers)

@@ -3,6 +3,7 @@ import type { ReturnLevel } from '../../../src/api/copy-levels.ts'
 import type { LeaseApi } from '../../../src/api/leases.ts'
 import type { FailoverApi } from '../../../src/api/proxy-failover.ts'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { jsonOf, KuboError } from '../../../src/kubo/kubo-error.ts'
 import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
 import { HttpConnections, type IdleLimits } from '../../../src/runtime/http-connections.ts'
 import { AbortScope, deadline } from '../../../src/runtime/lifetime.ts'
@@ -20,7 +21,6 @@ import { sendFailure } from '../commands/command-answer.ts'
 import { endToEndHeaders, type Header, hasBody, headerOf, type RequestHead } from '../http/head.ts'
 import type { ResponseWriter } from '../http/response-writer.ts'
 import { splitTarget } from '../http/target.ts'
-import { jsonOf, kuboFailure } from '../http/upstream.ts'
 import { ImportedBlocks } from '../leases/imported-blocks.ts'
 import { NamedCids } from '../leases/named-cids.ts'
 import { layoutOf, withImportOptions } from './import-settings.ts'
@@ -149,7 +149,7 @@ export class MemberRelay implements Disposable {
     using answer = await this.#askInTurn(members, request, outage)
     const { status } = await answer.head()
     const text = String(await answer.bytes(errorBytesMax))
-    if (status !== 200) throw kuboFailure(status, jsonOf(text), text)
+    if (status !== 200) throw new KuboError(status, text)
     return jsonOf(text)
   }
 

@@ -2,6 +2,8 @@
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
+import { jsonOf, KuboError } from '../../../src/kubo/kubo-error.ts'
+import { byteLinesOf } from '../../../src/kubo/lines.ts'
 import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
 import type { HttpCall, HttpRequest } from '../../../src/runtime/http-call.ts'
 import { HttpConnections, type IdleLimits } from '../../../src/runtime/http-connections.ts'
@@ -9,7 +11,6 @@ import { Listeners } from '../../../src/runtime/listeners.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
 import { streamErrorOf } from './head.ts'
 import { KuboSocket, type KuboTarget } from './kubo-socket.ts'
-import { byteLinesOf } from './lines.ts'
 
 /** Maximum of a response that is read as a whole. */
 const replyBytesMax = 64 << 20
@@ -128,7 +129,7 @@ export class Upstream implements Disposable {
   async text(command: string, call: KuboCall = {}): Promise<string> {
     const { status, body } = await this.post(command, call)
     const text = body.toString('utf8')
-    if (status !== 200) throw kuboFailure(status, jsonOf(text), text)
+    if (status !== 200) throw new KuboError(status, text)
     return text
   }
 
@@ -155,13 +156,10 @@ export class Upstream implements Disposable {
   async *#read(answer: HttpCall, signal: AbortSignal | undefined): AsyncGenerator<unknown, void, undefined> {
     try {
       const { status } = await answer.head()
-      if (status !== 200) {
-        const text = (await answer.bytes(replyBytesMax)).toString('utf8')
-        throw kuboFailure(status, jsonOf(text), text)
-      }
+      if (status !== 200) throw new KuboError(status, String(await answer.bytes(replyBytesMax)))
       for await (const line of byteLinesOf(answer.content())) yield jsonOf(line.toString('utf8'))
       const failure = streamErrorOf(answer.trailers)
-      if (failure !== undefined) throw kuboFailure(500, undefined, failure)
+      if (failure !== undefined) throw new KuboError(500, failure)
     } catch (error) {
       this.#fail(error, signal)
     }
@@ -208,23 +206,7 @@ function connectSecurely(target: KuboTarget, servername: string): Socket {
   return socket
 }
 
-/** `undefined` if the text is not JSON. */
-export function jsonOf(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
-
 /** An error in Kubo's wording, with the status that Kubo uses for nearly all errors. */
 export function kuboError(message: string): ClusterError {
   return new ClusterError({ code: 'kubo_error', status: 500, kuboCode: 0 }, message)
-}
-
-/** An error that Kubo reported, with Kubo's message. */
-export function kuboFailure(status: number, value: unknown, text: string): ClusterError {
-  const { Message, Code } = (typeof value === 'object' && value !== null ? value : {}) as { Message?: unknown; Code?: unknown }
-  const message = typeof Message === 'string' ? Message : text.trim().slice(0, 1_000)
-  return new ClusterError({ code: 'kubo_error', status, kuboCode: typeof Code === 'number' ? Code : 0 }, message)
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FailedReads } from '../../../cluster/content/failed-reads.ts'
-import { KuboError } from '../../../cluster/kubo/transport.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import { Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import { startCheckQueue } from '../../support/check-queue.ts'

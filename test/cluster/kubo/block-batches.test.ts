@@ -2,10 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BlockBatches } from '../../../cluster/kubo/block-batches.ts'
 import { openGate } from '../../../cluster/kubo/block-gate.ts'
-import { KuboError, type Transport } from '../../../cluster/kubo/transport.ts'
+import type { Transport } from '../../../cluster/kubo/transport.ts'
 import { carHeader } from '../../../src/blocks/car.ts'
 import { linksOf } from '../../../src/blocks/links.ts'
 import { sectionHead } from '../../../src/blocks/sections.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import type { Cid } from '../../../src/types.ts'
 import { blockOf, Dags } from '../../support/dags.ts'
 
@@ -29,7 +30,7 @@ for (const fault of ['a full disk', 'a collection that takes the list', 'an expo
         return dags.blocks.get(cid) ?? Promise.reject(failure(`ipld: could not find ${cid}`))
       },
       async *chunks() {
-        yield [carHeader()]
+        yield [Buffer.from(carHeader())]
         if (fault === 'an export that fails') throw new KuboError(200, 'block was not found locally (offline)')
       }
     })
@@ -51,10 +52,10 @@ test('the slower export is asked only for what follows a missing block, also if 
     async *chunks(path) {
       const [links, isLocalOnly] = [linksOf(list), path.includes('local-only')]
       exports.push([links.length, isLocalOnly])
-      yield [carHeader(), sectionHead(list), list.bytes]
+      yield [carHeader(), sectionHead(list), list.bytes].map(part => Buffer.from(part))
       for (const cid of links) {
         const bytes = dags.blocks.get(cid)
-        if (bytes !== undefined) yield [sectionHead({ cid, bytes }), bytes]
+        if (bytes !== undefined) yield [sectionHead({ cid, bytes }), bytes].map(part => Buffer.from(part))
         else if (!isLocalOnly) return
       }
     }

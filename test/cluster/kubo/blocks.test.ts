@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Blocks } from '../../../cluster/kubo/blocks.ts'
-import { KuboError } from '../../../cluster/kubo/transport.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 
 /** A Kubo that answers the commands under `name/` with this status, and those under `routing/` as version 0.37 does. */
 function blocksOf(status: number): Blocks {

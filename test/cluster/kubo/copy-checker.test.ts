@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CopyChecker } from '../../../cluster/kubo/copy-checker.ts'
-import { KuboError } from '../../../cluster/kubo/transport.ts'
 import { blockCidOf, rawCodec, withCodec } from '../../../src/blocks/cids.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import { testCid } from '../../support/cids.ts'
 import { blockOf, Dags } from '../../support/dags.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOfError } from '../../../cluster/kubo/copy-errors.ts'
-import { KuboError } from '../../../cluster/kubo/transport.ts'
 import { KuboFailures } from '../../../cluster/tracker/kubo-failures.ts'
+import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import { MemoryDisk } from '../../support/memory-store.ts'
 
 const { signal } = new AbortController()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lookupsMax } from '../../../../cluster/features/block-index/locator.ts'
-import { KuboError } from '../../../../cluster/kubo/transport.ts'
+import { KuboError } from '../../../../src/kubo/kubo-error.ts'
 import { otherVersionOf } from '../../../../src/text/codec.ts'
 import type { Cid } from '../../../../src/types.ts'
 import { inline, testCid } from '../../../support/cids.ts'

@@ -1,7 +1,7 @@
-/** Splits bytes into lines. Only the incomplete line is buffered. */
-import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
+/** Splits a response of Kubo into lines. Only the incomplete line is buffered. */
+import { GrowingBytes } from '../runtime/growing-bytes.ts'
 
-/** Maximum length of a line. Kubo's longest lines list the names of a folder. */
+/** Kubo's longest lines list the names of a folder, and fit into this length. */
 const lineBytesMax = 16 << 20
 
 /** Takes chunks and gives back lines without their line ends. */
@@ -13,7 +13,7 @@ export class LineSplitter {
     return this.#rest.take()
   }
 
-  /** @throws Error if a line is longer than the limit */
+  /** @throws SyntaxError if a line is longer than the limit */
   *split(chunk: Buffer): Generator<Buffer, void, undefined> {
     let from = 0
     for (let end = chunk.indexOf(10); end !== -1; end = chunk.indexOf(10, from)) {
@@ -26,11 +26,11 @@ export class LineSplitter {
       }
     }
     if (from < chunk.length) this.#rest.add(chunk.subarray(from))
-    if (this.#rest.length > lineBytesMax) throw new Error('Kubo sends a line without end')
+    if (this.#rest.length > lineBytesMax) throw new SyntaxError('Kubo sends a line without end')
   }
 }
 
-/** The lines of a stream, including a last one without a line end. Reads no faster than the lines are taken. */
+/** Yields the lines of a stream, including a last one without a line end. It reads no faster than the lines are taken. */
 export async function* byteLinesOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
   const splitter = new LineSplitter()
   for await (const chunk of stream) yield* splitter.split(chunk)

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { byteLinesOf, LineSplitter } from '../../../../proxy/kubo/http/lines.ts'
-import fc from '../../../support/fast-check.ts'
-import { excessOf } from '../../../support/growth.ts'
-import { collect } from '../../../support/stream.ts'
+import { byteLinesOf, LineSplitter } from '../../../src/kubo/lines.ts'
+import fc from '../../support/fast-check.ts'
+import { excessOf } from '../../support/growth.ts'
+import { collect } from '../../support/stream.ts'
 
 test('lines are the same in whatever pieces they come, the last one without an end too', async () => {
   const pieces = fc.array(fc.constantFrom('a', 'bc', '\n', '\n\n', 'é', ''), { maxLength: 20 })

@@ -1,0 +1,25 @@
+/** The errors that Kubo reports, in the body of a response or in its trailer `X-Stream-Error`. */
+import { ClusterError, tryParse } from '../errors.ts'
+
+/** A refusal in plain text is cut to this length, because a reverse proxy may send a whole page. */
+const refusalLengthMax = 1_000
+
+/** An error response, with Kubo's message, which clients rely on. */
+export class KuboError extends ClusterError {
+  /** Kubo ran the command, and it failed. It is `false` if Kubo refused the call, or a proxy answered. It is not in `fault`, which is part of the API. */
+  readonly hasCommandFailed: boolean
+
+  /** @param text the body, or the trailer if the status is 200. Kubo sends plain text if it refuses a call before running the command */
+  constructor(status: number, text: string) {
+    const { Message, Code } = Object(jsonOf(text)) as { Message?: unknown; Code?: unknown }
+    const hasMessage = typeof Message === 'string'
+    const message = hasMessage ? Message : text.trim().slice(0, status === 200 ? undefined : refusalLengthMax)
+    super({ code: 'kubo_error', status, kuboCode: typeof Code === 'number' ? Code : 0 }, message || `Kubo answered with status ${status}`)
+    this.hasCommandFailed = status === 200 || (status === 500 && hasMessage)
+  }
+}
+
+/** @returns `undefined` if the text is not JSON */
+export function jsonOf(text: string): unknown {
+  return tryParse(() => JSON.parse(text))
+}
