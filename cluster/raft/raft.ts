@@ -36,7 +36,6 @@ import {
 } from './replication.ts'
 import { compact, handleSnapshot, installSnapshot } from './snapshot.ts'
 import { entryBytes } from './tail.ts'
-import { Trace } from './trace.ts'
 import { handleTimeoutNow, startTransfer, tickTransfer } from './transfer.ts'
 import type {
   Configuration,
@@ -66,7 +65,6 @@ export class Raft {
   /** Term of this node's vote for itself, if that is in the write in progress. */
   #ownVote: number | null = null
   #isEntered = false
-  readonly #trace: Trace | undefined
 
   constructor(settings: RaftSettings, restored: Restored) {
     assert(settings.electionTicks >= 3 * settings.heartbeatTicks, 'an election timeout is at least three heartbeats')
@@ -103,7 +101,6 @@ export class Raft {
       fetches: [],
       released: []
     }
-    if (settings.trace) this.#trace = new Trace(this.#node, settings.trace)
   }
 
   /**
@@ -139,7 +136,6 @@ export class Raft {
   step(message: Message): void {
     this.#nonReentrant(() => {
       if (message.to !== this.#node.settings.id) return
-      this.#trace?.received(message)
       if (this.#syncTerm(message)) this.#handle(message)
     })
   }
@@ -262,9 +258,7 @@ export class Raft {
   outgoing(): readonly Message[] {
     return this.#nonReentrant(() => {
       this.#sendDue()
-      const messages = this.#node.outbox.splice(0)
-      this.#trace?.sent(messages)
-      return messages
+      return this.#node.outbox.splice(0)
     })
   }
 
@@ -300,17 +294,12 @@ export class Raft {
       this.#saved = { term: node.term, vote: node.vote, commit: node.commit }
       this.#ownVote = node.role === 'candidate' && node.vote === node.settings.id ? node.term : null
       this.#reportedCommit = node.commit
-      const messages = node.outbox.splice(0)
-      const afterPersist = node.afterPersist.splice(0)
-      this.#trace?.emit('Ready')
-      this.#trace?.sent(messages)
-      this.#trace?.sent(afterPersist)
       return {
         entries,
         hardState: isChanged ? this.#saved : null,
         mustSync: entries.length > 0 || isNewVote,
-        messages,
-        afterPersist,
+        messages: node.outbox.splice(0),
+        afterPersist: node.afterPersist.splice(0),
         commit: node.commit,
         fetches: node.fetches.splice(0)
       }
@@ -475,9 +464,7 @@ export class Raft {
     assert(!this.#isEntered, 'the core is not entered twice')
     this.#isEntered = true
     try {
-      const outcome = work()
-      this.#trace?.observe()
-      return outcome
+      return work()
     } finally {
       this.#isEntered = false
     }

@@ -142,8 +142,6 @@ export interface RaftSettings {
   readonly cacheBytesMax: number
   /** A whole number from 0 to `below` - 1. */
   readonly random: (below: number) => number
-  /** Called with every transition. Must not throw, and must not call the core. */
-  readonly trace?: TraceSink | undefined
 }
 
 /** Why a proposal was refused. A refused one is in no log. */
@@ -210,32 +208,3 @@ export interface RaftStatus {
   /** On a leader: every other member, in the order of ids. */
   readonly followers: readonly FollowerProgress[]
 }
-
-/** A transition of one node, in the names and shape of the trace events of etcd/raft. */
-export interface TraceEvent {
-  readonly name: string
-  readonly nid: NodeId
-  readonly state: { readonly term: number; readonly vote: NodeId | '0'; readonly commit: number }
-  readonly role: 'StateFollower' | 'StatePreCandidate' | 'StateCandidate' | 'StateLeader'
-  /** Index of the last entry. */
-  readonly log: number
-  /** Voters, and those of the configuration that is being left. The second list is always empty here. */
-  readonly conf: readonly [readonly NodeId[], readonly NodeId[]]
-  readonly msg?: TraceMessage
-}
-
-export interface TraceMessage {
-  readonly type: string
-  readonly term: number
-  readonly from: NodeId
-  readonly to: NodeId
-  /** Number of entries. */
-  readonly entries: number
-  readonly logTerm: number
-  readonly index: number
-  readonly commit: number
-  readonly reject: boolean
-  readonly rejectHint: number
-}
-
-export type TraceSink = (event: TraceEvent) => void

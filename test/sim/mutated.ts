@@ -45,5 +45,7 @@ export function mutated(source: string, { name, file, line, wrong }: Mutation): 
 }
 
 function isOurs(url: string): boolean {
-  return url.startsWith(`${root}cluster/`) || url.startsWith(pathToFileURL(`${import.meta.dirname}/`).href)
+  // The simulated core extends the traced one, which must therefore import the mutated core.
+  const isTracedCore = url === `${root}test/support/traced-raft.ts`
+  return isTracedCore || url.startsWith(`${root}cluster/`) || url.startsWith(pathToFileURL(`${import.meta.dirname}/`).href)
 }

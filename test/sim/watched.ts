@@ -1,18 +1,17 @@
 /** The core as the driver uses it, with the checks looking on after every call. */
-import { Raft } from '../../cluster/raft/raft.ts'
 import type {
   Configuration,
   Entry,
   HardState,
   Message,
   NodeId,
-  RaftSettings,
   ReadState,
   Ready,
   Refusal,
   Restored,
   Snapshot
 } from '../../cluster/raft/types.ts'
+import { TracedRaft, type TracedSettings } from '../support/traced-raft.ts'
 
 export interface Watcher {
   /** The core was called. */
@@ -30,11 +29,11 @@ export interface Watcher {
   compacted(last: { readonly index: number; readonly term: number }): void
 }
 
-export class WatchedRaft extends Raft {
+export class WatchedRaft extends TracedRaft {
   readonly #watcher: Watcher
   readonly #released: ReadState[] = []
 
-  constructor(settings: RaftSettings, restored: Restored, watcher: Watcher) {
+  constructor(settings: TracedSettings, restored: Restored, watcher: Watcher) {
     super(settings, restored)
     this.#watcher = watcher
   }

@@ -1,18 +1,8 @@
 /** Runs the Raft core without a driver: single nodes, and groups whose messages a test delivers, delays or drops. */
 import assert from 'node:assert/strict'
-import { Raft } from '../../cluster/raft/raft.ts'
-import type {
-  Configuration,
-  Entry,
-  HardState,
-  Message,
-  MessageOf,
-  MessageType,
-  NodeId,
-  RaftSettings,
-  Ready,
-  Restored
-} from '../../cluster/raft/types.ts'
+import type { Raft } from '../../cluster/raft/raft.ts'
+import type { Configuration, Entry, HardState, Message, MessageOf, MessageType, NodeId, Ready, Restored } from '../../cluster/raft/types.ts'
+import { TracedRaft, type TracedSettings } from './traced-raft.ts'
 
 export function configuration(voters: readonly NodeId[], learners: readonly NodeId[] = []): Configuration {
   const member = (isVoter: boolean) => (id: NodeId) => ({ id, isVoter, context: new Uint8Array() })
@@ -34,7 +24,7 @@ export interface Beginning {
   readonly hardState?: Partial<HardState>
   readonly applied?: number
   readonly truncated?: { readonly index: number; readonly term: number }
-  readonly settings?: Partial<RaftSettings>
+  readonly settings?: Partial<TracedSettings>
 }
 
 /** The state that a driver would read from disk. Default term: that of the last entry. */
@@ -62,7 +52,7 @@ export const electionTicks = 10
 
 /** A single node. Without `random`, its election timeout is exactly `electionTicks`. */
 export function createRaft(id: NodeId, beginning: Beginning): Raft {
-  const settings: RaftSettings = {
+  const settings: TracedSettings = {
     id,
     electionTicks,
     heartbeatTicks: 1,
@@ -75,7 +65,7 @@ export function createRaft(id: NodeId, beginning: Beginning): Raft {
     random: () => 0,
     ...beginning.settings
   }
-  return new Raft(settings, restored(beginning))
+  return new TracedRaft(settings, restored(beginning))
 }
 
 /** Does all pending work, like a driver with an infinitely fast disk. @returns the sent messages in their order */

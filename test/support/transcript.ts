@@ -1,6 +1,7 @@
 /** Writes down what the nodes of a small group say to each other and what becomes of them, for people to read. */
-import type { Entry, Message, NodeId, TraceEvent } from '../../cluster/raft/types.ts'
+import type { Entry, Message, NodeId } from '../../cluster/raft/types.ts'
 import { type Beginning, Group } from './raft.ts'
+import type { TraceEvent } from './traced-raft.ts'
 
 type Founding = Beginning['founding']
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TraceEvent } from '../../../cluster/raft/types.ts'
 import { configuration, Group } from '../../support/raft.ts'
+import type { TraceEvent } from '../../support/traced-raft.ts'
 
 test('an election, a proposal and a change of members are traced as the events of etcd/raft, in their order', () => {
   const events: TraceEvent[] = []
