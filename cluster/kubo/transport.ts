@@ -1,6 +1,6 @@
 /**
- * HTTP calls to Kubo's RPC API. Every failure becomes a `ClusterError`. If a command fails after its response has begun, Kubo reports the
- * error in the trailer `X-Stream-Error`, so every kind of call checks it.
+ * Makes the HTTP calls to Kubo's RPC API. Every failure becomes a `ClusterError`. If a command fails after its response has begun, Kubo
+ * reports the error in the trailer `X-Stream-Error`, so every kind of call checks it.
  *
  * @see https://docs.ipfs.tech/reference/kubo/rpc/
  */
@@ -20,28 +20,28 @@ import { unjoined } from '../../src/runtime/unjoined.ts'
 import { kuboAddress } from '../../src/text/address.ts'
 
 export interface TransportSettings {
-  /** Address of Kubo's RPC API: a multiaddress or a URL. */
+  /** The address of Kubo's RPC API is a multiaddress or a URL. */
   readonly api: string
-  /** The `Authorization` header, for a Kubo with `API.Authorizations`. */
+  /** A Kubo with `API.Authorizations` needs this `Authorization` header. */
   readonly authorization: string | null
-  /** Time limit of calls that need no blocks. */
+  /** Calls that need no blocks have this time limit. */
   readonly requestTimeoutMs: number
 }
 
 interface Call extends Abortable {
-  /** The path after `/api/v0/`, with its query. One that begins with a slash is outside the RPC API. */
+  /** This follows `/api/v0/`, and includes the query. A path that begins with a slash is outside the RPC API. */
   readonly path: string
-  /** Called for each JSON line of a response with status 200. If it throws, the call ends. @returns whether the line shows progress */
+  /** It gets each JSON line of a response with status 200. If it throws, the call ends. @returns whether the line shows progress */
   readonly onLine?: (line: unknown) => boolean
-  /** Gets the body of a response with status 200, which is then not collected. It may pause the response. */
+  /** It gets the body of a response with status 200, which is then not collected. It may pause the response. */
   readonly onBytes?: (chunk: Buffer, controller: Dispatcher.DispatchController) => void
   /** The call fails if the body of a response with status 200 is collected, and is longer than this. */
   readonly bytesMax?: number
-  /** The parts of a file to upload. */
+  /** These parts are uploaded as one file. */
   readonly file?: readonly Uint8Array[] | undefined
   /** The call is aborted after this time without progress. */
   readonly idleMs?: number
-  /** Called when `idleMs` has passed. If it resolves to `true`, the timer restarts. Must not reject. */
+  /** It is called when `idleMs` has passed. If it resolves to `true`, the timer restarts. It must not reject. */
   readonly shouldKeepWaiting?: () => Promise<boolean>
   /** A 504 from a reverse proxy means that this call took too long, not that Kubo is unreachable. */
   readonly mayTakeLong?: boolean
@@ -49,9 +49,9 @@ interface Call extends Abortable {
 
 interface Response {
   readonly status: number
-  /** The whole body. It is empty if `onLine` or `onBytes` has got it. */
+  /** The body is empty if `onLine` or `onBytes` has got it. */
   readonly body: Buffer
-  /** The error in the trailer. It is empty if there is none. */
+  /** This is empty unless the trailer has an error. */
   readonly streamError: string
 }
 
@@ -80,9 +80,9 @@ export class Transport implements AsyncDisposable {
     this.#origin = origin
     this.#headers = { 'content-length': '0', ...(authorization && { authorization }) }
     this.#agent = new Agent({
-      // Enough for one connection for each pin that waits for blocks, and some for short calls.
+      // This is enough for one connection for each pin that waits for blocks, and some for short calls.
       connections: 512,
-      // Longer than the interval between the polls of an idle peer, which would otherwise reconnect for each. Proxies mostly allow a minute.
+      // An idle peer polls more often than this, so it need not reconnect for each poll. Proxies mostly allow a minute.
       keepAliveTimeout: 40_000,
       headersTimeout: 0,
       bodyTimeout: 0,
@@ -101,7 +101,7 @@ export class Transport implements AsyncDisposable {
   }
 
   /**
-   * Like {@link call}, but returns Kubo's errors instead of throwing them.
+   * Makes a call like {@link call}, but returns Kubo's errors instead of throwing them.
    * @throws ClusterError `kubo_unreachable`, or `timeout` ({@link hasStalled})
    */
   async request(call: Call): Promise<Response> {
@@ -121,13 +121,13 @@ export class Transport implements AsyncDisposable {
     return bodyOf(await this.request(call)).toString()
   }
 
-  /** A call with a short JSON response and a time limit. The timer ends with the call, so that it does not wake an idle peer. */
+  /** Makes a call with a short JSON response and a time limit. The timer ends with the call, so that it does not wake an idle peer. */
   async json<T>(path: string, schema: z.ZodType<T>, { ms, signal }: { readonly ms?: number } & Abortable): Promise<T> {
     using limit = new AbortScope([signal], { ms: ms ?? this.#settings.requestTimeoutMs })
     return this.parse(await this.call({ path, signal: limit.signal }), schema)
   }
 
-  /** Like {@link json}, but `null` if Kubo answers with an error: it may be configured to allow only some commands. */
+  /** Works like {@link json}, but returns `null` if Kubo answers with an error: it may be configured to allow only some commands. */
   jsonIfAllowed<T>(path: string, schema: z.ZodType<T>, options: { readonly ms?: number } & Abortable): Promise<T | null> {
     return this.json(path, schema, options).catch(error => (isFault(error, 'kubo_error') ? null : Promise.reject(error)))
   }
@@ -141,12 +141,12 @@ export class Transport implements AsyncDisposable {
     }
   }
 
-  /** A call with a binary response, which may upload a file. @throws like {@link call}, also if the response exceeds `bytesMax` */
+  /** Makes a call with a binary response, which may upload a file. @throws like {@link call}, also if the response exceeds `bytesMax` */
   async bytes(path: string, options: Pick<Call, 'file' | 'bytesMax' | 'signal'>): Promise<Uint8Array> {
     return bodyOf(await this.request({ path, ...options }))
   }
 
-  /** A call with a binary response of any length, and with backpressure. @throws like {@link call}, after all bytes that came before the error */
+  /** Yields a binary response of any length, with backpressure. @throws like {@link call}, after all bytes that came before the error */
   async *chunks(path: string, { signal }: Abortable): AsyncIterable<readonly Buffer[]> {
     using limit = new AbortScope([signal])
     let controller: Dispatcher.DispatchController | undefined
@@ -167,7 +167,7 @@ export class Transport implements AsyncDisposable {
     }
   }
 
-  /** A call with one JSON document on each line, and with backpressure. @param options.idleMs time limit for the next line */
+  /** Yields the JSON document on each line of the response, with backpressure. @param options.idleMs time limit for the next line */
   async *stream<T>(path: string, schema: z.ZodType<T>, { signal, idleMs }: Abortable & { readonly idleMs?: number }): AsyncIterable<T> {
     using limit = new AbortScope([signal])
     const timer = idleMs === undefined ? undefined : setTimeout(() => limit.abort(this.#timeout(idleMs)), idleMs).unref()
@@ -284,7 +284,7 @@ export class Transport implements AsyncDisposable {
     return promise
   }
 
-  /** The error if Kubo accepts connections but does not respond. */
+  /** Makes the error for a Kubo that accepts connections but does not respond. */
   #timeout(ms?: number, cause?: unknown): ClusterError {
     const time = ms === undefined ? 'in time' : `for ${Math.round(ms / 1_000)} s`
     return new ClusterError({ code: 'timeout' }, `Kubo at ${this.#settings.api} did not answer ${time}`, { cause })
@@ -304,7 +304,7 @@ export class Transport implements AsyncDisposable {
   }
 }
 
-/** The error for a response that is incomplete, or not what Kubo should have sent. */
+/** Makes the error for a response that is incomplete, or not what Kubo should have sent. */
 export function badResponse(message: string): ClusterError {
   return new ClusterError({ code: 'kubo_error', status: 200, kuboCode: 0 }, message)
 }
@@ -317,7 +317,7 @@ export class ResponseTooLong extends ClusterError {
 
 class Stalled extends Error {}
 
-/** Whether a call was aborted because it made no progress for its `idleMs`. */
+/** Tells whether a call was aborted because it made no progress for its `idleMs`. */
 export function hasStalled(error: unknown): boolean {
   return isFault(error, 'timeout') && error.cause instanceof Stalled
 }
@@ -329,7 +329,7 @@ function bodyOf({ status, body, streamError }: Response): Buffer {
   return body
 }
 
-/** Headers and body of a form with one file. */
+/** Returns the headers and the body of a form with one file. */
 function multipart(file: readonly Uint8Array[], headers: Readonly<Record<string, string>>) {
   const boundary = `flotilla${randomBytes(12).toString('hex')}`
   const head = `--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="file"\r\nContent-Type: application/octet-stream\r\n\r\n`

@@ -6,7 +6,7 @@ const refusalLengthMax = 1_000
 
 /** An error response, with Kubo's message, which clients rely on. */
 export class KuboError extends ClusterError {
-  /** Kubo ran the command, and it failed. It is `false` if Kubo refused the call, or a proxy answered. It is not in `fault`, which is part of the API. */
+  /** Kubo ran the command and it failed, as opposed to a refusal by Kubo or a proxy. This is not in `fault`, which is part of the API. */
   readonly hasCommandFailed: boolean
 
   /** @param text the body, or the trailer if the status is 200. Kubo sends plain text if it refuses a call before running the command */
