@@ -13,6 +13,7 @@ import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { isAtLeast } from '../../src/kubo/versions.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { Listeners } from '../../src/runtime/listeners.ts'
+import { NextRun } from '../../src/runtime/next-run.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Bitswap } from './bitswap.ts'
@@ -47,9 +48,8 @@ const cacheAdvice = 'set Datastore.BlockKeyCacheSize to 0, and restart Kubo'
 export class BlockReplacer {
   readonly #kubo: ReplacerKubo
   readonly #listeners = new Listeners<[cids: readonly Cid[]]>()
-  /** The round that has not begun. Callers share it, and so its evictions. Rounds do not overlap, or their reads would undo those. */
-  #next: { readonly jobs: Job[]; readonly ended: Promise<void> } | undefined
-  #idle: Promise<unknown> = Promise.resolve()
+  /** Callers share a round, and so its evictions. Rounds do not overlap, or their reads would undo those. */
+  readonly #rounds = new NextRun((jobs: readonly Job[]) => this.#runRound(jobs))
   #replaced = 0
 
   constructor(kubo: ReplacerKubo) {
@@ -75,9 +75,7 @@ export class BlockReplacer {
   async replace(blocks: readonly Block[], options: Abortable): Promise<ReadonlyMap<Cid, string>> {
     if (blocks.length === 0) return new Map()
     const jobs = blocks.map((block): Job => ({ ...options, block, failure: 'the new bytes do not match its hash either' }))
-    const round = (this.#next ??= this.#planRound())
-    for (const job of jobs) if (flawOf(job.block) === undefined) round.jobs.push(job)
-    await unlessAborted(round.ended, options.signal)
+    await unlessAborted(this.#rounds.join(jobs.filter(({ block }) => flawOf(block) === undefined)), options.signal)
     return new Map(jobs.flatMap(({ block, failure }) => (failure === null ? [] : [[block.cid, failure]])))
   }
 
@@ -125,17 +123,6 @@ export class BlockReplacer {
     // A Bloom filter answers the lookups of an eviction before they reach the cache.
     const keysMax = settingOf(config, 'Datastore.BloomFilterSize') ? 0 : cacheKeysMax
     return cacheKeysOf(config) > keysMax ? `Kubo overwrites no block that is in its key cache: ${cacheAdvice}` : undefined
-  }
-
-  #planRound(): { readonly jobs: Job[]; readonly ended: Promise<void> } {
-    const jobs: Job[] = []
-    const ended = this.#idle.then(() => {
-      this.#next = undefined
-      return this.#runRound(jobs)
-    })
-    // The callers of a round get its error.
-    this.#idle = ended.catch(() => {})
-    return { jobs, ended }
   }
 
   async #runRound(jobs: readonly Job[]): Promise<void> {

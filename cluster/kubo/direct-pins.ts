@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { NextRun } from '../../src/runtime/next-run.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from './kubo.ts'
 
@@ -22,10 +23,7 @@ type Names = ReadonlyMap<Cid, string> | null
 
 export class DirectPins {
   readonly #parts: DirectPinsParts
-  /** The list that has begun last. */
-  #running: Promise<unknown> = Promise.resolve()
-  /** The list that begins when that one has ended. */
-  #next: Promise<Names> | null = null
+  readonly #lists = new NextRun(() => this.#list())
   #singlyUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: DirectPinsParts) {
@@ -36,19 +34,10 @@ export class DirectPins {
   async nameOf(cid: Cid, { signal }: Abortable): Promise<string | null> {
     const { kubo, clock } = this.#parts
     if (clock.monotonicMs() >= this.#singlyUntilMs) {
-      this.#next ??= this.#listLater()
-      const names = await unlessAborted(this.#next, signal)
+      const names = await unlessAborted(this.#lists.join(), signal)
       if (names !== null) return names.get(cid) ?? null
     }
     return kubo.nameOf({ cid, mode: 'direct' }, { signal })
-  }
-
-  async #listLater(): Promise<Names> {
-    await this.#running
-    const list = this.#list()
-    this.#running = list
-    this.#next = null
-    return list
   }
 
   /** Never rejects. */

@@ -9,6 +9,7 @@
 import { isAtLeast, oldestCompleteKubo, oldestKubo } from '../../src/kubo/versions.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
+import { NextRun } from '../../src/runtime/next-run.ts'
 import type { Cid, PinMode } from '../../src/types.ts'
 import type { Kubo } from './kubo.ts'
 import type { KuboPin } from './kubo-pin.ts'
@@ -65,9 +66,7 @@ export class PinNames {
 class NameList {
   readonly #parts: PinNamesParts
   readonly #mode: PinMode
-  #running: Promise<unknown> = Promise.resolve()
-  /** The list that begins when the running one has ended, with the CIDs that it was asked for. */
-  #next: { readonly asked: Set<Cid>; readonly names: Promise<ReadonlyMap<Cid, string>> } | null = null
+  readonly #lists = new NextRun((asked: readonly Cid[]) => this.#list(new Set(asked)))
   #recent = { names: new Map<Cid, string>(), expiresMs: 0 }
 
   constructor(parts: PinNamesParts, mode: PinMode) {
@@ -84,19 +83,11 @@ class NameList {
 
   /** The name in a list that begins after this call. `undefined` if the list does not have the pin. */
   async read(cid: Cid): Promise<string | undefined> {
-    if (this.#next === null) {
-      const asked = new Set<Cid>()
-      const names = this.#running.then(() => this.#list(asked))
-      this.#next = { asked, names }
-      this.#running = names.catch(() => {})
-    }
-    this.#next.asked.add(cid)
-    return (await this.#next.names).get(cid)
+    return (await this.#lists.join([cid])).get(cid)
   }
 
   async #list(asked: ReadonlySet<Cid>): Promise<ReadonlyMap<Cid, string>> {
     const { kubo, clock, isUnpinning } = this.#parts
-    this.#next = null
     const beganMs = clock.monotonicMs()
     const names = new Map<Cid, string>()
     for await (const cid of kubo.pins(this.#mode, { names })) if (!asked.has(cid) && !isUnpinning(cid)) names.delete(cid)

@@ -3,6 +3,7 @@
  * connection causes no error by itself. Concurrent callers share one read.
  */
 import { type Abortable, unlessAborted } from '../../../src/runtime/lifetime.ts'
+import { NextRun } from '../../../src/runtime/next-run.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
 import type { Step } from './messages.ts'
 import type { MirrorContext } from './mirror.ts'
@@ -31,9 +32,7 @@ const retryMs = 150
 
 export class EtcdReads {
   readonly #parts: ReadsParts
-  #running: Promise<unknown> = Promise.resolve()
-  /** The read that has not begun yet. */
-  #next: Promise<HeadRead> | undefined
+  readonly #headReads = new NextRun(() => this.#ask())
   #agreed = 0
   #term = 0
 
@@ -51,7 +50,7 @@ export class EtcdReads {
     const { mirror } = this.#parts
     for (;;) {
       const { spare } = mirror.metadata
-      const { agreed, isSpareGone } = await unlessAborted(this.#readHead(), signal)
+      const { agreed, isSpareGone } = await unlessAborted(this.#headReads.join(), signal)
       await mirror.reached(agreed, { signal })
       if (!isSpareGone) return
       if (mirror.metadata.spare === spare) await mirror.reached(mirror.metadata.index + 1, { signal })
@@ -63,21 +62,10 @@ export class EtcdReads {
     name: 'etcd reads',
     intervalMs: pollMs,
     work: () =>
-      this.#readHead().then(
+      this.#headReads.join().then(
         () => pollMs,
         () => retryMs
       )
-  }
-
-  /** The result of a read that begins after this call. */
-  #readHead(): Promise<HeadRead> {
-    this.#next ??= this.#running.then(() => {
-      this.#next = undefined
-      const read = this.#ask()
-      this.#running = read.catch(() => {})
-      return read
-    })
-    return this.#next
   }
 
   async #ask(): Promise<HeadRead> {
