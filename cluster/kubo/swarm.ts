@@ -2,6 +2,8 @@
 import { z } from 'zod'
 import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { Semaphore } from '../../src/runtime/semaphore.ts'
+import { groupsOf } from '../../src/runtime/shared-step.ts'
 import type { Transport } from './transport.ts'
 
 const connectionList = z.object({ Peers: z.array(z.object({ Addr: z.string(), Peer: z.string() })).nullish() })
@@ -28,7 +30,7 @@ const searchMs = 250
 export class Swarm {
   readonly #transport: Transport
   /** Changes of peerings run one after the other. */
-  #lastPeeringChange: Promise<void> = Promise.resolve()
+  readonly #peeringChanges = new Semaphore(1)
 
   constructor(transport: Transport) {
     this.#transport = transport
@@ -128,23 +130,18 @@ export class Swarm {
    */
   async setPeerings(owner: string, wanted: () => ReadonlySet<string>, { signal }: Abortable = {}): Promise<void> {
     const tag = `/sni/flotilla-${owner}`
-    const change = this.#lastPeeringChange.then(async () => {
-      const ids = wanted()
-      const present = await this.peerings({ signal })
-      const surplus = [...present].filter(([id, addresses]) => addresses.join() === tag && !ids.has(id)).map(([id]) => id)
-      const missing = [...ids].filter(id => !present.has(id)).map(id => `${tag}/p2p/${id}`)
-      await this.#changePeerings('rm', surplus, { signal })
-      await this.#changePeerings('add', missing, { signal })
-    })
-    this.#lastPeeringChange = change.catch(() => {})
-    await change
+    using _turn = await this.#peeringChanges.acquire()
+    const ids = wanted()
+    const present = await this.peerings({ signal })
+    const surplus = [...present].filter(([id, addresses]) => addresses.join() === tag && !ids.has(id)).map(([id]) => id)
+    const missing = [...ids].filter(id => !present.has(id)).map(id => `${tag}/p2p/${id}`)
+    await this.#changePeerings('rm', surplus, { signal })
+    await this.#changePeerings('add', missing, { signal })
   }
 
   async #changePeerings(command: 'add' | 'rm', args: readonly string[], { signal }: Abortable): Promise<void> {
-    for (let at = 0; at < args.length; at += peeringsPerCall) {
-      const path = `swarm/peering/${command}?${queryOf(args.slice(at, at + peeringsPerCall))}`
-      await this.#transport.call({ path, signal: deadline(callMs, signal) })
-    }
+    for (const some of groupsOf(args, peeringsPerCall))
+      await this.#transport.call({ path: `swarm/peering/${command}?${queryOf(some)}`, signal: deadline(callMs, signal) })
   }
 
   async #connections({ signal }: Abortable) {

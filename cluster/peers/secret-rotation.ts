@@ -10,9 +10,11 @@ import { ClusterError, isFault, messageOf, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
+import { Semaphore } from '../../src/runtime/semaphore.ts'
 import type { PeerId, PeerSecret, SecretStatus } from '../../src/types.ts'
 import type { ClusterMember, Consensus } from '../consensus/consensus.ts'
 import { bytes, type Decoded, empty, endpoint, tuple } from '../net/endpoint.ts'
+import { isTimeout } from '../net/link.ts'
 import type { Network } from '../net/network.ts'
 import { after, allOf, isSame, type NetworkSecrets, pendingRotation, type Step, stepNames } from './secret-steps.ts'
 
@@ -58,7 +60,7 @@ const attemptsMax = 5
 
 export class Secrets {
   readonly #parts: SecretsParts
-  #changes: Promise<unknown> = Promise.resolve()
+  readonly #changes = new Semaphore(1)
   #isCoordinating = false
 
   constructor(parts: SecretsParts) {
@@ -221,19 +223,16 @@ export class Secrets {
   }
 
   /** Applies steps one at a time. Returns once the secrets are on disk, so that an acknowledged secret survives a restart. */
-  #apply(step: Step): Promise<void> {
-    const change = this.#changes.then(async () => {
-      const { network, keeper, log } = this.#parts
-      const { present } = keeper
-      if (present === null) throw refused(withoutSecret)
-      const next = after(present, step)
-      if (next === present) return
-      await keeper.keep(next)
-      network.useSecrets(allOf(next))
-      log.info({ step: step.name }, 'the secret of the network is being replaced')
-    })
-    this.#changes = change.catch(() => {})
-    return change
+  async #apply(step: Step): Promise<void> {
+    using _turn = await this.#changes.acquire()
+    const { network, keeper, log } = this.#parts
+    const { present } = keeper
+    if (present === null) throw refused(withoutSecret)
+    const next = after(present, step)
+    if (next === present) return
+    await keeper.keep(next)
+    network.useSecrets(allOf(next))
+    log.info({ step: step.name }, 'the secret of the network is being replaced')
   }
 }
 
@@ -243,8 +242,7 @@ const withoutSecret =
 /** What is wrong with a peer, as the end of a sentence that begins with its name. */
 function problemOf(error: unknown, id?: PeerId): string {
   const remedy = id === undefined ? '' : `: start it, or take it out by "flotilla peers rm ${id}", and ask again`
-  const isLate = error instanceof DOMException && error.name === 'TimeoutError'
-  if (isLate || isFault(error, 'peer_unreachable')) return `is not reached${remedy}`
+  if (isTimeout(error) || isFault(error, 'peer_unreachable')) return `is not reached${remedy}`
   if (isFault(error, 'not_ready')) return 'is still starting: ask again in a moment'
   return messageOf(error)
 }

@@ -4,7 +4,8 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { ClusterError } from '../../../src/errors.ts'
+import { refused } from '../../../src/errors.ts'
+import { Semaphore } from '../../../src/runtime/semaphore.ts'
 import type { PeerId } from '../../../src/types.ts'
 import type { Configuration, Entry, Restored } from '../../raft/types.ts'
 import type { Store, WriteOp } from '../../state/store/store.ts'
@@ -42,7 +43,7 @@ export class StoppedLog {
   /** The term of entries that are added here; 0 until one is. */
   #ownTerm = 0
   #sequence = 0
-  #last: Promise<unknown> = Promise.resolve()
+  readonly #proposals = new Semaphore(1)
 
   private constructor(
     { store, state, machine }: StoppedLogParts,
@@ -97,13 +98,8 @@ export class StoppedLog {
     return fromConfiguration(this.#configuration)
   }
 
-  /** Applies what is known to be committed, as the peer would at its start. */
-  async catchUp(): Promise<void> {
-    await this.#apply()
-  }
-
-  /** @returns the outcomes of the last step */
-  async #apply(): Promise<Step['outcomes']> {
+  /** Applies what is known to be committed, as the peer would at its start. @returns the outcomes of the last step */
+  async catchUp(): Promise<Step['outcomes']> {
     let outcomes: Step['outcomes'] = []
     while (this.#applied < this.#commit) {
       const step = await this.#applier.step(this.#applied + 1, this.#commit)
@@ -117,19 +113,14 @@ export class StoppedLog {
   }
 
   /** Adds an operation and commits it, with everything before it. @throws ClusterError `refused` if there are other voters */
-  propose(operation: Uint8Array): Promise<Proposed> {
-    const proposed = this.#last.then(() => this.#append(operation))
-    this.#last = proposed.catch(() => {})
-    return proposed
-  }
-
-  async #append(operation: Uint8Array): Promise<Proposed> {
+  async propose(operation: Uint8Array): Promise<Proposed> {
+    using _turn = await this.#proposals.acquire()
     this.#requireOnlyVote()
     const sequence = ++this.#sequence
     const index = this.#lastIndex + 1
     const data = stamp({ origin: this.#origin, sequence, answeredBelow: sequence }, operation)
     await this.#write([{ type: 'normal', index, term: this.#nextTerm(), data }])
-    const outcomes = await this.#apply()
+    const outcomes = await this.catchUp()
     const own = outcomes.find(({ stamp }) => stamp.origin === this.#origin && stamp.sequence === sequence)
     if (own === undefined) throw new Error('an operation was committed, but not applied')
     return own.outcome
@@ -145,8 +136,7 @@ export class StoppedLog {
   async recover({ clusterId, operation }: { readonly clusterId: string; readonly operation: Uint8Array }): Promise<void> {
     const { nodeId } = this.identity
     const self = this.#configuration.members.find(({ id }) => id === nodeId)
-    if (self === undefined)
-      throw new ClusterError({ code: 'refused' }, 'this peer is no member of its cluster any more: it has nothing to recover')
+    if (self === undefined) throw refused('this peer is no member of its cluster any more: it has nothing to recover')
     const configuration: Configuration = { members: [{ ...self, isVoter: true }] }
     const term = this.#nextTerm()
     const index = this.#lastIndex + 1
@@ -160,7 +150,7 @@ export class StoppedLog {
     await this.#write(entries, [identityWrite({ clusterId, nodeId }, formatVersion), this.#storage.readyWrite()])
     this.#configuration = configuration
     this.#identity = { clusterId, nodeId }
-    await this.#apply()
+    await this.catchUp()
   }
 
   async #write(entries: readonly Entry[], more: readonly WriteOp[] = []): Promise<void> {
@@ -183,8 +173,7 @@ export class StoppedLog {
   #requireOnlyVote(): void {
     const voters = this.members.filter(({ isVoter }) => isVoter)
     if (voters.length === 1 && voters[0]?.id === this.identity.nodeId) return
-    const message = `${voters.length} peers have a vote, so this folder alone cannot be changed: do it through a peer that runs`
-    throw new ClusterError({ code: 'refused' }, message)
+    throw refused(`${voters.length} peers have a vote, so this folder alone cannot be changed: do it through a peer that runs`)
   }
 
   #termAt(index: number): number | undefined {

@@ -4,8 +4,9 @@
  */
 
 import { z } from 'zod'
-import { ClusterError, cannotStart, isFault } from '../../../src/errors.ts'
+import { ClusterError, cannotStart, isFault, refused } from '../../../src/errors.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
+import { Semaphore } from '../../../src/runtime/semaphore.ts'
 import { parseMultiaddr, parsePeerId } from '../../../src/text/codec.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { bytes, converted, type Decoded, type Endpoint, empty, endpoint, tuple, uint } from '../../net/endpoint.ts'
@@ -90,8 +91,8 @@ const hopsMax = 3
 
 export class MemberChanges {
   readonly #parts: MemberChangesParts
-  /** Resolves with the latest change, so that the leader makes one at a time. */
-  #changes: Promise<unknown> = Promise.resolve()
+  /** The leader makes one change at a time. */
+  readonly #changes = new Semaphore(1)
   /** When this peer last transferred leadership because it is to be removed, on the monotonic clock. */
   #transferredMs = Number.NEGATIVE_INFINITY
 
@@ -308,10 +309,7 @@ export class MemberChanges {
     if (follower === undefined || follower.isVoter) return
     const { commit, configurationIndex } = driver.core
     if (rpc.isConnected(id) && follower.match >= Math.max(configurationIndex, commit - promotionLag)) return
-    throw new ClusterError(
-      { code: 'refused' },
-      `peer ${id} is ${commit - follower.match} entries behind: it gets its vote when it has caught up`
-    )
+    throw refused(`peer ${id} is ${commit - follower.match} entries behind: it gets its vote when it has caught up`)
   }
 
   #progress(id: PeerId): FollowerProgress | undefined {
@@ -319,28 +317,25 @@ export class MemberChanges {
   }
 
   /** Appends one configuration at a time. If another change is pending, it waits and retries. */
-  #change(next: (present: Configuration) => Configuration | undefined, signal: AbortSignal): Promise<void> {
-    const change = this.#changes.then(async () => {
-      for (;;) {
-        signal.throwIfAborted()
-        const { driver, clock } = this.#parts
-        // The entry that bans a removed peer precedes its removal in the log. So once the latest configuration is applied, the ban is too.
-        if (driver.isBehindMembers) {
-          await clock.sleep(pendingMs, { signal })
-          continue
-        }
-        // A stopping peer waits for nothing. Its latest configuration may never be committed, so "it is so already" would be no answer.
-        if (driver.core.configurationIndex > driver.core.commit) throw noLeader('the leader is stopping')
-        const wanted = next(driver.core.configuration)
-        const refused = wanted === undefined ? null : await driver.change(wanted, { signal })
-        if (refused === null) return
-        if (refused === 'not_leader') throw noLeader('the leader changed meanwhile')
-        if (refused === 'no_voters') throw new ClusterError({ code: 'refused' }, 'this is the last peer with a vote: it cannot be removed')
+  async #change(next: (present: Configuration) => Configuration | undefined, signal: AbortSignal): Promise<void> {
+    using _turn = await this.#changes.acquire()
+    for (;;) {
+      signal.throwIfAborted()
+      const { driver, clock } = this.#parts
+      // The entry that bans a removed peer precedes its removal in the log. So once the latest configuration is applied, the ban is too.
+      if (driver.isBehindMembers) {
         await clock.sleep(pendingMs, { signal })
+        continue
       }
-    })
-    this.#changes = change.catch(() => {})
-    return change
+      // A stopping peer waits for nothing. Its latest configuration may never be committed, so "it is so already" would be no answer.
+      if (driver.core.configurationIndex > driver.core.commit) throw noLeader('the leader is stopping')
+      const wanted = next(driver.core.configuration)
+      const refusal = wanted === undefined ? null : await driver.change(wanted, { signal })
+      if (refusal === null) return
+      if (refusal === 'not_leader') throw noLeader('the leader changed meanwhile')
+      if (refusal === 'no_voters') throw refused('this is the last peer with a vote: it cannot be removed')
+      await clock.sleep(pendingMs, { signal })
+    }
   }
 }
 
