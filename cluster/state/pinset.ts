@@ -8,7 +8,7 @@
  */
 
 import type { PinPage } from '../../src/api/pin-page.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { ClusterError, tryParse } from '../../src/errors.ts'
 import type { Requested, RequestFilter } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { Listeners } from '../../src/runtime/listeners.ts'
@@ -79,9 +79,12 @@ export interface PinsetParts {
   readonly log?: Log
 }
 
-interface TableListener {
-  readonly table: Table
-  onRows(rows: readonly TableRow[]): void
+/** What some operations, or some rows of etcd, change in the state. */
+interface Batch {
+  readonly changes: readonly PinChange[]
+  readonly trashChanges: readonly TrashChange[]
+  readonly tableRows: readonly WrittenRow[]
+  readonly otherWrites: readonly WriteOp[]
 }
 
 export class Pinset implements StateMachine, RowMachine {
@@ -339,10 +342,9 @@ export class Pinset implements StateMachine, RowMachine {
 
   /** As {@link onChange}, for a table. It is called after the listeners for the pins of the same batch; see also {@link onReplaced}. */
   onTableChange<Value>(table: Table<unknown, Value>, onRows: (rows: readonly TableRow<Value>[]) => void): Disposable {
-    const listener: TableListener = { table, onRows }
     return this.#tableListeners.add(written => {
-      const rows = written.filter(row => row.table === listener.table)
-      if (rows.length > 0) listener.onRows(rows)
+      const rows = written.filter(row => row.table === table)
+      if (rows.length > 0) onRows(rows as readonly TableRow<Value>[]) // the rows of a table have its values
     })
   }
 
@@ -369,48 +371,23 @@ export class Pinset implements StateMachine, RowMachine {
 
   expect(data: Uint8Array): void {
     if (this.#expectedListeners.isEmpty) return
-    let operation: PinOperation | Unreadable
-    try {
-      operation = decodeOperation(data, this.tables)
-    } catch {
-      // Only a later version knows it. That matters once it is agreed, and `apply` says so.
-      return
-    }
-    if (operation.type === 'pin') this.#expectedListeners.notify(operation.pin)
+    // Only a later version may know the operation. That matters once it is agreed, and `apply` says so.
+    const operation = tryParse(() => decodeOperation(data, this.tables))
+    if (operation?.type === 'pin') this.#expectedListeners.notify(operation.pin)
   }
 
   async apply(operations: readonly Operation[]): Promise<Applied> {
     const decoded = operations.map(({ index, data }) => ({ index, operation: decodeOperation(data, this.tables) }))
     const draft = new Draft(await this.#loadAll(decoded.map(({ operation }) => operation)), this.#registry, this.#views)
     const results = decoded.map(({ index, operation }) => encodeResult(draft.apply(operation, index)))
-    const { changes, notes } = draft
+    const { changes, trashChanges, notes } = draft
     const skipped = skippedAfter(this.#skipped, draft.skipped, changes)
-    const trash = trashWrites(draft.trashChanges, this.#trashCounts)
-    const writes = [
-      ...pinWrites(changes),
-      ...trash.writes,
-      ...notes.map(writeNote),
-      ...draft.admissionWrites,
-      ...draft.otherWrites,
-      ...draft.tables.written.map(storedTableWrite),
-      ...writeSkipped(this.#skipped, skipped)
-    ]
-    const summaries = summariesAfter(this.#summary, changes)
-    const last = summaries.at(-1)
-    const indexed = last && (await this.groups.prepare(changes, last))
-    return {
-      writes: writes.concat(last ? writeSummary(last) : [], indexed?.writes ?? []),
-      results,
-      skipped: draft.skipped,
-      committed: () => {
-        indexed?.committed()
-        this.#skipped = skipped
-        this.#registry = draft.registry
-        this.#trashCounts = trash.counts
-        this.#committed(changes, summaries, draft.tables.written)
-        this.#trashCommitted(draft.trashChanges)
-      }
-    }
+    const otherWrites = [...notes.map(writeNote), ...draft.admissionWrites, ...draft.otherWrites, ...writeSkipped(this.#skipped, skipped)]
+    const step = await this.#stepFor({ changes, trashChanges, tableRows: draft.tables.written, otherWrites }, () => {
+      this.#skipped = skipped
+      this.#registry = draft.registry
+    })
+    return { ...step, results, skipped: draft.skipped }
   }
 
   async plan(data: Uint8Array, index: number): Promise<Plan> {
@@ -429,31 +406,12 @@ export class Pinset implements StateMachine, RowMachine {
   async applyRows(rows: readonly AgreedRow[]): Promise<Step> {
     const { pins, trash: trashRows, calls, tableRows, registryRows } = classifyRows(rows, this.tables)
     const trashChanges = trashChangesOf(trashRows, await this.#loadTrash(trashRows.map(({ id }) => id)))
-    const trash = trashWrites(trashChanges, this.#trashCounts)
     const changes = changesOf(pins, await this.#load(pins.map(({ cid, cidBytes }) => ({ cid, bytes: cidBytes }))))
     const tokens = withLastPinRows(this.#registry.tokens, registryRows)
     const registry = tokens ? { ...this.#registry, tokens } : await readRegistry(rowsAfter(this.#state, registryRows))
-    const summaries = summariesAfter(this.#summary, changes)
-    const last = summaries.at(-1)
-    const indexed = last && (await this.groups.prepare(changes, last))
-    return {
-      writes: [
-        ...pinWrites(changes),
-        ...trash.writes,
-        ...calls,
-        ...tableRows.map(storedTableWrite),
-        ...registryRows,
-        ...(last ? writeSummary(last) : []),
-        ...(indexed?.writes ?? [])
-      ],
-      committed: () => {
-        indexed?.committed()
-        if (registryRows.length > 0) this.#registry = registry
-        this.#trashCounts = trash.counts
-        this.#committed(changes, summaries, tableRows)
-        this.#trashCommitted(trashChanges)
-      }
-    }
+    return this.#stepFor({ changes, trashChanges, tableRows, otherWrites: [...calls, ...registryRows] }, () => {
+      if (registryRows.length > 0) this.#registry = registry
+    })
   }
 
   checksumWrite(writes: readonly WriteOp[], index: number): Promise<WriteOp> {
@@ -518,11 +476,26 @@ export class Pinset implements StateMachine, RowMachine {
     return value && decodePin(cid, value)
   }
 
-  #committed(changes: readonly PinChange[], summaries: readonly Summary[], tableRows: readonly WrittenRow[]): void {
-    // The views come first, because the listeners for pins read them.
-    for (const row of tableRows) this.#views.apply(row)
-    this.#pinsCommitted(changes, summaries)
-    if (tableRows.length > 0) this.#tableListeners.notify(tableRows)
+  /** @param updateCached sets what the caller keeps in memory, before any listener learns of the batch */
+  async #stepFor({ changes, trashChanges, tableRows, otherWrites }: Batch, updateCached: () => void): Promise<Step> {
+    const trash = trashWrites(trashChanges, this.#trashCounts)
+    const writes = [...pinWrites(changes), ...trash.writes, ...otherWrites, ...tableRows.map(storedTableWrite)]
+    const summaries = summariesAfter(this.#summary, changes)
+    const last = summaries.at(-1)
+    const indexed = last && (await this.groups.prepare(changes, last))
+    return {
+      writes: writes.concat(last ? writeSummary(last) : [], indexed?.writes ?? []),
+      committed: () => {
+        indexed?.committed()
+        updateCached()
+        this.#trashCounts = trash.counts
+        // The views come first, because the listeners for pins read them.
+        for (const row of tableRows) this.#views.apply(row)
+        this.#pinsCommitted(changes, summaries)
+        if (tableRows.length > 0) this.#tableListeners.notify(tableRows)
+        if (trashChanges.length > 0) this.#trashListeners.notify(trashChanges)
+      }
+    }
   }
 
   #pinsCommitted(changes: readonly PinChange[], summaries: readonly Summary[]): void {
@@ -536,10 +509,6 @@ export class Pinset implements StateMachine, RowMachine {
     this.#pages.apply(changes)
     this.#listeners.notify(changes)
     for (const { cid } of changes) this.#watchers.notify(cid)
-  }
-
-  #trashCommitted(changes: readonly TrashChange[]): void {
-    if (changes.length > 0) this.#trashListeners.notify(changes)
   }
 
   async #loadAll(operations: readonly (PinOperation | Unreadable)[]): Promise<Loaded> {
