@@ -82,17 +82,15 @@ export class HttpClient implements AsyncDisposable {
   #agentFor(proxy: HttpProxy | undefined, { Pool, ProxyAgent }: Undici): Dispatcher {
     // After disposal, the destroyed agent refuses the request. A new one would never be closed.
     if (proxy === undefined || this.#direct.destroyed) return this.#direct
-    const known = this.#proxied.get(proxy.url)
-    if (known !== undefined) return known
-    const agent = new ProxyAgent({
-      uri: proxy.url,
-      // undici passes the options of this agent on to tunnels, but not to the connections for plain HTTP.
-      factory: (origin, options) => new Pool(origin, { ...options, ...this.#limits }),
-      // The wait for the answer to CONNECT is a part of connecting.
-      clientFactory: (origin, options) => new Pool(origin, { ...options, headersTimeout: connectMs })
-    })
-    this.#proxied.set(proxy.url, agent)
-    return agent
+    const open = (): Dispatcher =>
+      new ProxyAgent({
+        uri: proxy.url,
+        // undici passes the options of this agent on to tunnels, but not to the connections for plain HTTP.
+        factory: (origin, options) => new Pool(origin, { ...options, ...this.#limits }),
+        // The wait for the answer to CONNECT is a part of connecting.
+        clientFactory: (origin, options) => new Pool(origin, { ...options, headersTimeout: connectMs })
+      })
+    return this.#proxied.getOrInsertComputed(proxy.url, open)
   }
 }
 

@@ -10,6 +10,7 @@ import { decode as decodeCbor, encode as encodeCbor } from 'cborg'
 import { z } from 'zod'
 import { bytes, converted } from '../net/endpoint.ts'
 import type { Configuration, Entry, Message, NodeId } from '../raft/types.ts'
+import { buffer } from '../state/store/keys.ts'
 import { allocateBytes, copyForLog, readNumber, writeNumber } from './bytes.ts'
 
 const entryTypes = ['normal', 'empty', 'configuration'] as const satisfies readonly Entry['type'][]
@@ -86,7 +87,7 @@ function dataOf(entry: Entry): Uint8Array {
  * @throws Error for bytes that are no entry, or whose checksum is wrong
  */
 export function decodeEntry(data: Uint8Array): Entry {
-  const { entry, end } = entryAt(view(data), 0)
+  const { entry, end } = entryAt(buffer(data), 0)
   check(end === data.length, 'an entry has bytes behind its end')
   return entry
 }
@@ -137,7 +138,7 @@ export function encodeMessage(message: Message): Uint8Array {
 
 /** @throws Error for bytes that are no message, and for entries that do not follow each other */
 export function decodeMessage(data: Uint8Array, { from, to }: { readonly from: NodeId; readonly to: NodeId }): Message {
-  const bytes = view(data)
+  const bytes = buffer(data)
   check(bytes.length >= 2, 'a message is cut off')
   const flags = bytes[1] ?? 0
   const message = messageOf(bytes, flags, { from, to })
@@ -227,10 +228,6 @@ function entriesFrom(data: Buffer, previous: { readonly previousIndex: number; r
     at = end
   }
   return entries
-}
-
-function view(data: Uint8Array): Buffer {
-  return Buffer.from(data.buffer, data.byteOffset, data.byteLength)
 }
 
 export function check(holds: boolean, problem: string): asserts holds {

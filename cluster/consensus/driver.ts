@@ -144,7 +144,7 @@ export class Driver implements AsyncDisposable {
     this.#transport.receive(message => this.#campaigns.admits(message) && this.#rollbackGuard.receive(message))
     this.#delivery.serve()
     this.#reads.serve()
-    this.#subscriptions.use(rpc.onConnection((peer, isUp) => this.#onConnection(peer, isUp)))
+    this.#subscriptions.use(rpc.onConnection((peer, isUp) => (isUp ? this.#onConnected(peer) : this.#onDisconnected(peer))))
     this.#subscriptions.use(this.#idleHeartbeat.start())
     const { timing } = this.#settings
     const idleMs = () => (raft.role === 'leader' ? this.#idleHeartbeat.heartbeatMs : timing.electionMs / 2)
@@ -449,11 +449,6 @@ export class Driver implements AsyncDisposable {
       this.#reads.fail(removedError(at))
     }
     this.#onStatus()
-  }
-
-  #onConnection(peer: PeerId, isUp: boolean): void {
-    if (isUp) this.#onConnected(peer)
-    else this.#onDisconnected(peer)
   }
 
   #onDisconnected(peer: PeerId): void {

@@ -74,10 +74,7 @@ export function createRaft(
   id: NodeId,
   restored: Restored,
   timing: RaftTiming,
-  {
-    random,
-    createCore = (settings, restored) => new Raft(settings, restored)
-  }: Pick<RaftSettings, 'random'> & { createCore?: CreateCore | undefined }
+  { random, createCore }: Pick<DriverParts, 'random' | 'createCore'>
 ): Raft {
   const settings: RaftSettings = {
     id,
@@ -93,5 +90,5 @@ export function createRaft(
       return Math.floor((idleGraceFraction * timing.electionMs) / timing.tickMs)
     }
   }
-  return createCore(settings, restored)
+  return createCore?.(settings, restored) ?? new Raft(settings, restored)
 }

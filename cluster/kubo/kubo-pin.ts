@@ -17,9 +17,5 @@ const nameBytesMax = 255
 
 /** The name that a pin gets in Kubo: it is only a label, so a long one is cut, without splitting a character. */
 export function nameInKubo(name: string): string {
-  const bytes = Buffer.from(name)
-  if (bytes.length <= nameBytesMax) return name
-  let end = nameBytesMax
-  while (((bytes[end] ?? 0) & 0xc0) === 0x80) end--
-  return bytes.toString('utf8', 0, end)
+  return name.slice(0, new TextEncoder().encodeInto(name, Buffer.allocUnsafe(nameBytesMax)).read)
 }

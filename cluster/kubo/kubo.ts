@@ -213,7 +213,7 @@ export class Kubo implements AsyncDisposable {
         return true
       }
       // A pin that has read a node holds the lock already. A garbage collection may wait for this very pin, which must time out then.
-      const shouldKeepWaiting = async () => (last.nodes === 0 ? this.isHoldingPins() : (isWorthWaiting?.() ?? false))
+      const shouldKeepWaiting = async () => (last.nodes === 0 ? this.pinLock.isBlocked() : (isWorthWaiting?.() ?? false))
       await this.#transport.call({ path, onLine, idleMs, signal, shouldKeepWaiting })
       if (!isPinned) throw badResponse('Kubo ended the pin without saying that it is pinned')
     }
@@ -254,7 +254,7 @@ export class Kubo implements AsyncDisposable {
   update(from: Cid, { cid, isQuiet }: NamedPin, { readMs, signal }: { readonly readMs: number } & Abortable): Promise<void> {
     const path = `pin/update?arg=${from}&arg=${cid}&unpin=false${isQuiet ? quietly : ''}`
     const idleMs = Math.min(timerMsMax, this.#settings.pinTimeoutMs + readMs)
-    const call = this.#transport.call({ path, idleMs, signal, mayTakeLong: true, shouldKeepWaiting: () => this.isHoldingPins() })
+    const call = this.#transport.call({ path, idleMs, signal, mayTakeLong: true, shouldKeepWaiting: () => this.pinLock.isBlocked() })
     const confirm = (text: string) => this.#transport.parse(text, schemas.pinUpdate)
     return this.#countPins(1, signal, call.then(confirm))
   }
@@ -276,7 +276,7 @@ export class Kubo implements AsyncDisposable {
     const { unpinTimeoutMs: idleMs } = this.#settings
     const path = `pin/rm?${cids.map(cid => `arg=${cid}`).join('&')}`
     try {
-      await this.#transport.call({ path, signal, idleMs, shouldKeepWaiting: () => this.isHoldingPins() })
+      await this.#transport.call({ path, signal, idleMs, shouldKeepWaiting: () => this.pinLock.isBlocked() })
       this.#unpins++
     } finally {
       // A call that fails may have removed all but the last, and too low a count would hide garbage.
@@ -340,11 +340,6 @@ export class Kubo implements AsyncDisposable {
       if (names.size > max) return null
       throw error
     }
-  }
-
-  /** See {@link PinLock.isBlocked}. */
-  isHoldingPins(): Promise<boolean> {
-    return this.pinLock.isBlocked()
   }
 
   /** See {@link PinLock.isCollecting}. */

@@ -113,18 +113,12 @@ export class PinLock {
   }
 
   async #probe(name: string, call: () => Promise<unknown>): Promise<Outcome> {
-    const probe = this.#probes.get(name) ?? outcomeOf(call()).finally(() => this.#probes.delete(name))
-    this.#probes.set(name, probe)
+    const probe = this.#probes.getOrInsertComputed(name, () => outcomeOf(call()).finally(() => this.#probes.delete(name)))
     const outcome = await Promise.race([probe, sleep<Outcome>(probeMs, 'waits', { ref: false })])
     if (outcome !== 'waits') return outcome
     const askedMs = performance.now()
-    if (
-      !(await this.#heartbeat().then(
-        () => true,
-        () => false
-      ))
-    )
-      return 'passed'
+    const [heartbeat] = await Promise.allSettled([this.#heartbeat()])
+    if (heartbeat.status === 'rejected') return 'passed'
     const graceMs = Math.min(graceMsMax, busyFactor * (performance.now() - askedMs))
     return Promise.race([probe, sleep<Outcome>(graceMs, 'waits', { ref: false })])
   }

@@ -51,8 +51,7 @@ export class SwarmTunnels implements AsyncDisposable {
   /** @returns the address at which this peer's Kubo reaches that of `peer`, without `/p2p/<id>` */
   async addressTo(peer: PeerId): Promise<string> {
     this.#stop.signal.throwIfAborted()
-    const listening = this.#servers.get(peer) ?? this.#listen(peer)
-    this.#servers.set(peer, listening)
+    const listening = this.#servers.getOrInsertComputed(peer, () => this.#listen(peer))
     // A failure is not cached: the next call tries again.
     listening.catch(() => this.#servers.delete(peer))
     const { address, port } = (await listening).address() as AddressInfo // a server on TCP

@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os'
 import type { Connection, Libp2p } from '@libp2p/interface'
 import { type Multiaddr as Libp2pMultiaddr, multiaddr } from '@multiformats/multiaddr'
 import { ClusterError, messageOf } from '../../src/errors.ts'
-import { type Abortable, aborted, deadline } from '../../src/runtime/lifetime.ts'
+import { type Abortable, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { parsePeerId, tryPeerId } from '../../src/text/codec.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { unreachablePeer } from './link.ts'
@@ -177,8 +177,7 @@ async function resolve(
   const [, kind = '', name = '', rest = ''] = /^\/(dns[46]?)\/([^/]+)(.*)$/.exec(transportAddress) ?? []
   if (name !== '') {
     const family = kind === 'dns4' ? 4 : kind === 'dns6' ? 6 : 0
-    const timeout = aborted(signal).then(() => Promise.reject(signal.reason))
-    const found = await Promise.race([lookup(name, { all: true, family }), timeout]).catch(error => {
+    const found = await unlessAborted(lookup(name, { all: true, family }), signal).catch(error => {
       throw makeError(explain(error, { stage: 'resolving', connectMs: dialMs }), { cause: error })
     })
     targets = found.map(({ address, family }) => `/ip${family}/${address}${rest}`)

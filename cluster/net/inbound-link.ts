@@ -158,13 +158,7 @@ export class InboundLink {
       this.#running.delete(id)
       this.#runningBytes -= payload.length
     }
-    let answer: Promise<Uint8Array>
-    try {
-      answer = handler(this.peer, payload, running)
-    } catch (error) {
-      answer = Promise.reject(error)
-    }
-    void answer.then(
+    void Promise.try(handler, this.peer, payload, running).then(
       bytes => {
         done()
         this.#answer(id, name, bytes)

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import type { Connection, Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { type ClusterError, messageOf } from '../../src/errors.ts'
+import { type ClusterError, messageOf, tryParse } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import { Listeners } from '../../src/runtime/listeners.ts'
@@ -336,8 +336,7 @@ export class Network implements Rpc, AsyncDisposable {
   /** Maintains the link to a member. */
   #maintain(peer: PeerId, options: { readonly isExpected: boolean }): void {
     // There may be a link from before the peer was a member. It is reused.
-    const keeper = this.#keepers.get(peer) ?? this.#keeper(peer)
-    this.#keepers.set(peer, keeper)
+    const keeper = this.#keepers.getOrInsertComputed(peer, () => this.#keeper(peer))
     this.#tasks.run('link', () => keeper.maintain(options))
     if (keeper.link !== undefined) this.#announce(peer, true)
   }
@@ -461,8 +460,7 @@ export class Network implements Rpc, AsyncDisposable {
       return
     }
     const peer = parsePeerId(connection.remotePeer.toString())
-    const links = this.#inbound.get(peer) ?? new Set()
-    this.#inbound.set(peer, links)
+    const links = this.#inbound.getOrInsert(peer, new Set())
     const onActivity = () => this.#keepers.get(peer)?.noteActivity(connection)
     const onHello = (hello: Hello): void => this.#noteHello(peer, hello, connection)
     links.add(new InboundLink({ peer, stream, services: this.#services, log: this.#log, onActivity, onHello }))
@@ -483,12 +481,7 @@ export class Network implements Rpc, AsyncDisposable {
 }
 
 function hostsOf(members: readonly Member[]): ReadonlySet<string> {
-  const hostOf = (address: string) => {
-    try {
-      return addressOf(multiaddr(address).bytes) ?? []
-    } catch {
-      return [] // The dial fails with the reason.
-    }
-  }
+  // An invalid address is left out here. Its dial fails with the reason.
+  const hostOf = (address: string): string | [] => tryParse(() => addressOf(multiaddr(address).bytes)) ?? []
   return new Set(members.flatMap(({ addresses }) => addresses.flatMap(hostOf)))
 }

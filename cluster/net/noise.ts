@@ -33,9 +33,7 @@ const imported = new WeakMap<Uint8Array, KeyObject>()
 
 /** Returns the imported key in place of its bytes. The library passes it on to `node:crypto`, which takes both. */
 function keyOf(bytes: Uint8Array): Uint8Array {
-  const key = imported.get(bytes) ?? createSecretKey(bytes)
-  imported.set(bytes, key)
-  return key as unknown as Uint8Array
+  return imported.getOrInsertComputed(bytes, () => createSecretKey(bytes)) as unknown as Uint8Array
 }
 
 const crypto: typeof defaultCrypto = {

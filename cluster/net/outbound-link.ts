@@ -31,6 +31,8 @@ const unpromptedTicksMax = 8
 interface Waiting {
   readonly resolve: (answer: Uint8Array) => void
   readonly reject: (error: unknown) => void
+  readonly signal: AbortSignal | undefined
+  readonly abort: () => void
 }
 
 export interface OutboundLinkParts {
@@ -178,26 +180,12 @@ export class OutboundLink {
 
   #answer(id: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>()
-    if (signal === undefined) {
-      this.#waiting.set(id, { resolve, reject })
-      return promise
-    }
-    const abort = () => {
-      this.#waiting.delete(id)
+    const abort = (): void => {
       this.#calls.send(cancelFrame(id))
-      reject(signal.reason)
+      this.#take(id)?.reject(signal?.reason)
     }
-    signal.addEventListener('abort', abort, { once: true })
-    this.#waiting.set(id, {
-      resolve: answer => {
-        signal.removeEventListener('abort', abort)
-        resolve(answer)
-      },
-      reject: error => {
-        signal.removeEventListener('abort', abort)
-        reject(error)
-      }
-    })
+    signal?.addEventListener('abort', abort, { once: true })
+    this.#waiting.set(id, { resolve, reject, signal, abort })
     return promise
   }
 
@@ -239,6 +227,7 @@ export class OutboundLink {
   #take(id: number): Waiting | undefined {
     const waiting = this.#waiting.get(id)
     this.#waiting.delete(id)
+    waiting?.signal?.removeEventListener('abort', waiting.abort)
     return waiting
   }
 }

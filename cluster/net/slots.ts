@@ -74,10 +74,8 @@ function evict(slots: Set<PendingConnection>, waiting: PendingConnection | undef
 
 /** The oldest connection of the address that has the most. */
 function oldestOfBusiestAddress(waiting: readonly PendingConnection[]): PendingConnection | undefined {
-  const counts = new Map<string, number>()
-  for (const { address } of waiting) counts.set(address, (counts.get(address) ?? 0) + 1)
-  const most = Math.max(...counts.values())
-  return waiting.find(({ address }) => counts.get(address) === most)
+  const groups = [...Map.groupBy(waiting, ({ address }) => address).values()]
+  return groups.toSorted((a, b) => b.length - a.length)[0]?.[0]
 }
 
 /**

@@ -527,10 +527,6 @@ function withIds({ peer, addresses }: Reached): readonly string[] {
 
 /** Groups addresses by the peer id in them. An address without one is a group of its own. */
 function byPeer(addresses: readonly string[]): Map<string, readonly Multiaddr[]> {
-  const peers = new Map<string, Multiaddr[]>()
-  for (const address of new Set(addresses)) {
-    const peer = /\/(?:p2p|ipfs)\/([^/]+)$/.exec(address)?.[1] ?? address
-    peers.set(peer, [...(peers.get(peer) ?? []), address as Multiaddr]) // the dial checks it
-  }
-  return peers
+  const unique = new Set(addresses as readonly Multiaddr[]) // the dial checks them
+  return Map.groupBy(unique, address => /\/(?:p2p|ipfs)\/([^/]+)$/.exec(address)?.[1] ?? address)
 }

@@ -178,15 +178,10 @@ export class Replacement {
     const witnesses = members.flatMap(({ id }) => (id !== me.id && (id === leader || isConnected(id)) ? [reportOf(id)] : []))
     const isReached = witnesses.some(report => report !== undefined && !report.away?.some(([id]) => id === former))
     if (!isReached) this.#reachedSinceMs.delete(former)
-    const reachedMs = isReached ? clock.monotonicMs() - this.#reachedSince(former) : 0
+    const nowMs = clock.monotonicMs()
+    const reachedMs = isReached ? nowMs - this.#reachedSinceMs.getOrInsert(former, nowMs) : 0
     if (isConnected(former) || reachedMs >= noticedMs) this.#answering.add(former)
     return !this.#answering.has(former) && leader !== null && !isReached && !witnesses.includes(undefined)
-  }
-
-  #reachedSince(former: PeerId): number {
-    const sinceMs = this.#reachedSinceMs.get(former) ?? this.#parts.clock.monotonicMs()
-    this.#reachedSinceMs.set(former, sinceMs)
-    return sinceMs
   }
 
   async #replace(former: ClusterMember, { signal }: Abortable): Promise<void> {

@@ -69,7 +69,7 @@ export function nameInKey(name: string): string {
 }
 
 export function keyPrefixOf({ name, time }: Position): Uint8Array {
-  return name === '' ? timeKey(times, time) : join(Buffer.from(`${names}${name}\0`, 'latin1'), timeKey('', time))
+  return name === '' ? timeKey(times, time) : Buffer.concat([Buffer.from(`${names}${name}\0`, 'latin1'), timeKey('', time)])
 }
 
 /** @param row a key of the name or time index */
@@ -125,19 +125,19 @@ export function byTime(period: Period): Range {
 
 /** Range of the pins with this name, by time. A name of more than `nameBytesMax` bytes also finds others with the same beginning. */
 export function rangeByName(name: string, period: Period): Range {
-  return within(join(key(names, nameBytes(name)), zero), period)
+  return within(headOf(name), period)
 }
 
 /** Range of the pins whose names begin with `prefix`, by name. A prefix of more than `nameBytesMax` bytes also finds others. */
 export function byNamePrefix(prefix: string): Range {
   const gte = key(names, nameBytes(prefix))
   // No byte of UTF-8 is 0xff.
-  return prefix === '' ? prefixRange(names) : { gte, lt: join(gte, new Uint8Array([0xff])) }
+  return prefix === '' ? prefixRange(names) : { gte, lt: Buffer.concat([gte, Uint8Array.of(0xff)]) }
 }
 
 function within(head: Uint8Array, { after = 0, before }: Period): Range {
   const end = before === undefined ? new Uint8Array(timeBytes + 1).fill(0xff) : timeKey('', before + 1)
-  return { gte: join(head, timeKey('', after)), lt: join(head, end) }
+  return { gte: Buffer.concat([head, timeKey('', after)]), lt: Buffer.concat([head, end]) }
 }
 
 /** Times before 1970 count as 0, and fractions of a millisecond are cut off. */
@@ -147,7 +147,7 @@ export function timeKey(prefix: string, ms: number, rest?: Uint8Array): Uint8Arr
 
 /** The part of a key before the time: for pins with this name, or for all pins. */
 export function headOf(name: string | undefined): Uint8Array {
-  return name === undefined ? key(times) : join(key(names, nameBytes(name)), zero)
+  return name === undefined ? key(times) : Buffer.concat([key(names, nameBytes(name)), zero])
 }
 
 /** A name as UTF-8 without zero bytes. The order stays the same. */
@@ -155,8 +155,4 @@ export function nameBytes(name: string): Uint8Array {
   const text = Buffer.from(name)
   const bytes = text.includes(0) || text.includes(1) ? Buffer.from([...text].flatMap(byte => (byte <= 1 ? [1, byte + 1] : [byte]))) : text
   return bytes.subarray(0, nameBytesMax)
-}
-
-function join(...parts: readonly Uint8Array[]): Uint8Array {
-  return Buffer.concat(parts)
 }

@@ -18,7 +18,7 @@
  * Damage on the disk of one peer is another matter: an entry with a wrong checksum stops that peer.
  */
 import { decode } from 'cborg'
-import { messageOf } from '../../src/errors.ts'
+import { messageOf, tryParse } from '../../src/errors.ts'
 import { cidFromBytes } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { layout, recordFlawOf } from './record.ts'
@@ -75,23 +75,22 @@ function withoutTrash(type: number, [, subject, record]: readonly unknown[]): Un
   const pairs = type === 3 ? pairsOf(subject) : type === 9 ? pinsIn(subject) : [[subject, record] as const]
   const cids = pairs.flatMap(([cid]) => cidOf(cid) ?? [])
   if (type === 2 || (type > 3 && type !== 8 && type !== 9)) return skipped('its fields are not those of its type', type === 2 ? cids : [])
-  for (const [, bytes] of pairs) {
-    if (!(bytes instanceof Uint8Array)) continue
-    const number = numberOf(bytes)
-    if (number > layout) throw newer(`a pin of layout ${number}`)
-  }
+  for (const [, bytes] of pairs) requireKnownLayout(bytes)
   return skipped(causeOf(pairs) ?? 'its fields are not those of its type', cids)
 }
 
 /** @param changes the fields of the single changes in an operation that uses the trash */
 function withTrash(changes: readonly unknown[]): Unreadable {
   const singles = changes.filter(Array.isArray).map(fields => (fields[0] === 12 && Array.isArray(fields[1]) ? fields[1] : fields))
-  for (const [, , record] of singles)
-    if (record instanceof Uint8Array && numberOf(record) > layout) throw newer(`a pin of layout ${numberOf(record)}`)
+  for (const [, , record] of singles) requireKnownLayout(record)
   return skipped(
     'its fields are not those of its type',
     singles.flatMap(([, cid]) => cidOf(cid) ?? [])
   )
+}
+
+function requireKnownLayout(record: unknown): void {
+  if (record instanceof Uint8Array && numberOf(record) > layout) throw newer(`a pin of layout ${numberOf(record)}`)
 }
 
 function newer(what: string): Error {
@@ -110,11 +109,7 @@ function numberOf(bytes: Uint8Array): number {
 
 /** `undefined` for invalid CBOR. The error is not passed on, because its text depends on the library, and all peers must store the same. */
 function decoded(bytes: Uint8Array): unknown {
-  try {
-    return decode(bytes)
-  } catch {
-    return undefined
-  }
+  return tryParse(() => decode(bytes))
 }
 
 /** The items of the list as pairs of CID and record. */
@@ -133,11 +128,7 @@ function pinsIn(list: unknown): readonly (readonly [cid: unknown, record: unknow
 }
 
 function cidOf(bytes: unknown): Cid | undefined {
-  try {
-    return bytes instanceof Uint8Array ? cidFromBytes(bytes) : undefined
-  } catch {
-    return undefined
-  }
+  return bytes instanceof Uint8Array ? tryParse(() => cidFromBytes(bytes)) : undefined
 }
 
 /** The reason of the first pin that cannot be read. */

@@ -4,8 +4,7 @@ export class Watchers<K> {
 
   /** Disposing the result unsubscribes, also from within a callback. */
   watch(key: K, watcher: () => void): Disposable {
-    const watchers = this.#byKey.get(key) ?? new Set()
-    this.#byKey.set(key, watchers)
+    const watchers = this.#byKey.getOrInsertComputed(key, () => new Set())
     watchers.add(watcher)
     return {
       [Symbol.dispose]: () => {

@@ -389,9 +389,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
       form.append('file', content, encodeURIComponent(path))
     }
     const call = { query: writeAddOptions(options), isLast: isRoot(options), signal }
-    const added: AddedFile[] = []
-    for await (const file of this.#calls.upload(form, { path: '/add', call, onProgress }, addedFileJson)) added.push(file)
-    return added
+    return Array.fromAsync(this.#calls.upload(form, { path: '/add', call, onProgress }, addedFileJson))
   }
 
   /** Names for {@link metrics}. */

@@ -133,7 +133,5 @@ function replyOf(response: Response, stall: StallTimeout, ms: number | null): Ht
 
 /** Browsers cannot stream a request body. */
 async function blobOf(body: AsyncIterable<Uint8Array>): Promise<Blob> {
-  const parts: Uint8Array<ArrayBuffer>[] = []
-  for await (const part of body) parts.push(Uint8Array.from(part))
-  return new Blob(parts)
+  return new Blob(await Array.fromAsync(body, part => Uint8Array.from(part)))
 }

@@ -39,8 +39,7 @@ export async function* resumingFeed(
     if (failures > 0) yield { kind: 'interrupted', reason }
     // Back off from a peer that ends each feed at once.
     else if (performance.now() - beganMs > pauseMs) continue
-    const pause = new Promise<void>(resolve => void setTimeout(resolve, pauseMs))
-    await (signal ? unlessAborted(pause, signal) : pause)
+    await unlessAborted(new Promise(resolve => setTimeout(resolve, pauseMs)), signal)
   }
 }
 
@@ -60,18 +59,15 @@ async function* withIdleTimeout(
 ): AsyncGenerator<FeedPage, void, undefined> {
   const idle = new AbortController()
   const signals = [idle.signal, ...(options.signal ? [options.signal] : [])]
-  const pages = open({ ...options, signal: AbortSignal.any(signals) })[Symbol.asyncIterator]()
+  const giveUp = (): void => idle.abort(new ClusterError({ code: 'timeout' }, 'the peer has stopped sending heartbeats'))
+  let timer = setTimeout(giveUp, idleTimeoutMs)
   try {
-    for (;;) {
-      const timer = setTimeout(
-        () => idle.abort(new ClusterError({ code: 'timeout' }, 'the peer has stopped sending heartbeats')),
-        idleTimeoutMs
-      )
-      const next = await pages.next().finally(() => clearTimeout(timer))
-      if (next.done) return
-      yield next.value
+    for await (const page of open({ ...options, signal: AbortSignal.any(signals) })) {
+      clearTimeout(timer)
+      yield page
+      timer = setTimeout(giveUp, idleTimeoutMs)
     }
   } finally {
-    await pages.return?.()
+    clearTimeout(timer)
   }
 }

@@ -75,7 +75,7 @@ describe('with short timeouts', () => {
     await until('Kubo has the open upload', async () => (await kubo.running()).includes('add'))
     const collects = kubo.call('repo/gc')
     await using probe = kuboClient(kubo.address, { timeoutMs: 60_000 })
-    await until('the collection waits', () => probe.isHoldingPins())
+    await until('the collection waits', () => probe.pinLock.isBlocked())
     const body = new FormData()
     body.append('file', new Blob(['behind the collection']))
     const upload = fetch(`http://127.0.0.1:${daemon.port}/api/v0/add`, { method: 'POST', body })
@@ -106,7 +106,7 @@ describe('with short timeouts', () => {
     await until('the collection waits', async () => (await kubo.running()).includes('repo/gc'))
     // Kubo lists a call before that call queues for the lock, so the lock is probed.
     await using probe = kuboClient(kubo.address, { timeoutMs: 60_000 })
-    await until('pins are blocked', () => probe.isHoldingPins())
+    await until('pins are blocked', () => probe.pinLock.isBlocked())
     await client.pin(here)
     await client.unpin(old)
     const proxy = fetch(`http://127.0.0.1:${daemon.port}/api/v0/pin/add?arg=${through}`, { method: 'POST' })

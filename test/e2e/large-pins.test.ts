@@ -189,7 +189,7 @@ test('an upload that waits long for its copies gets heartbeats, and its failure 
   await until('Kubo has the upload', async () => (await world.kubo(1).running()).includes('add'))
   const collection = world.kubo(1).call('repo/gc')
   await using kubo = kuboClient(world.kubo(1).address, { timeoutMs: 60_000 })
-  await until('its pins are blocked', () => kubo.isHoldingPins())
+  await until('its pins are blocked', () => kubo.pinLock.isBlocked())
   const upload = (query: string) =>
     fetch(`${world.peer(0).proxy}/api/v0/add?flotilla-wait=all&${query}`, { method: 'POST', body: formOf(randomBytes(9)) })
 

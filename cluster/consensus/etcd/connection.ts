@@ -7,7 +7,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2'
 import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
-import { messageOf } from '../../../src/errors.ts'
+import { messageOf, tryParse } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Endpoints } from './endpoints.ts'
 import { EtcdError, isRefusal } from './etcd-error.ts'
@@ -357,19 +357,11 @@ function describeFailure({ isExpired }: Session, cause: unknown, otherwise: stri
   return isExpired ? `alert certificate expired: ${messageOf(cause)}` : messageOf(cause)
 }
 
+/** An unreadable certificate has not expired. TLS says what is wrong with it. */
 function hasExpired(pem: Buffer): boolean {
-  try {
-    return Date.parse(new X509Certificate(pem).validTo) < Date.now()
-  } catch {
-    // TLS says what is wrong with it.
-    return false
-  }
+  return tryParse(() => new X509Certificate(pem).validToDate.getTime() < Date.now()) ?? false
 }
 
 function decoded(message: string): string {
-  try {
-    return decodeURIComponent(message)
-  } catch {
-    return message
-  }
+  return tryParse(() => decodeURIComponent(message)) ?? message
 }

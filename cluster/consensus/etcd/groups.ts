@@ -1,5 +1,6 @@
 /** Plans of several changes that go into one transaction of etcd, as long as they fit and do not touch the same rows. */
 import type { Guard, Plan } from '../../state/state-machine.ts'
+import { keyText } from '../../state/store/keys.ts'
 import type { WriteOp } from '../../state/store/store.ts'
 import type { Keys } from './keys.ts'
 import type { Comparison, Step } from './messages.ts'
@@ -24,7 +25,7 @@ export class Group {
   /** @returns whether it fits, and was added */
   add(change: Change, plan: Plan): boolean {
     const { guards, writes } = plan
-    const names = new Set([...guards, ...writes].map(({ key }) => nameOf(key)))
+    const names = new Set([...guards, ...writes].map(({ key }) => keyText(key)))
     const bytes = writes.reduce((sum, write) => sum + write.key.length + (write.type === 'put' ? write.value.length : 0), 0)
     const fits = () =>
       this.#comparisons + guards.length <= stepsMax - ownSteps &&
@@ -62,8 +63,4 @@ export function comparisonsOf(guards: readonly Guard[], keys: Keys): readonly Co
 
 export function stepsOf(writes: readonly WriteOp[], keys: Keys): readonly Step[] {
   return writes.map((write): Step => ({ ...write, key: keys.row(write.key) }))
-}
-
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key).toString('latin1')
 }

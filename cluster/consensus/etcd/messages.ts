@@ -69,8 +69,6 @@ export interface WatchResponse {
   readonly revision: number
   readonly isCanceled: boolean
   readonly reason: string
-  /** The revisions before this one are compacted. It is 0 if the watch can continue. */
-  readonly compactedAt: number
   /** More events of the same revisions follow in the next message. */
   readonly isFragment: boolean
   readonly events: readonly WatchEvent[]
@@ -182,11 +180,10 @@ export function readTransaction(message: Uint8Array): TransactionResponse {
 
 export function readWatch(message: Uint8Array): WatchResponse {
   const events: WatchEvent[] = []
-  const found = { revision: 0, isCanceled: false, reason: '', compactedAt: 0, isFragment: false }
+  const found = { revision: 0, isCanceled: false, reason: '', isFragment: false }
   readFields(message, (field, number, bytes) => {
     if (field === 1) found.revision = readHeader(bytes).revision
     else if (field === 4) found.isCanceled = number !== 0
-    else if (field === 5) found.compactedAt = number
     else if (field === 6) found.reason = Buffer.from(bytes).toString()
     else if (field === 7) found.isFragment = number !== 0
     else if (field === 11) events.push(readEvent(bytes))

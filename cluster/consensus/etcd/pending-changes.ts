@@ -14,18 +14,15 @@ export class Change {
   isFresh = false
   /** It was sent to etcd, which may have carried it out. */
   isSent = false
-  readonly #settle: PromiseWithResolvers<Proposed>
+  readonly #settle = Promise.withResolvers<Proposed>()
+  readonly answer: Promise<Proposed> = this.#settle.promise
   readonly #end: () => void
   #isSettled = false
 
-  constructor(
-    { data, sinceMs, lease }: Pick<Change, 'data' | 'sinceMs' | 'lease'>,
-    { settle, end }: { settle: PromiseWithResolvers<Proposed>; end: () => void }
-  ) {
+  constructor({ data, sinceMs, lease }: Pick<Change, 'data' | 'sinceMs' | 'lease'>, end: () => void) {
     this.data = data
     this.sinceMs = sinceMs
     this.lease = lease
-    this.#settle = settle
     this.#end = end
   }
 
@@ -74,19 +71,18 @@ export class PendingChanges {
     const { countMax, bytesMax } = this.#limits
     // A single one always fits. Otherwise one above the limit could never be made.
     if (this.#open.size >= countMax || (this.#bytes > 0 && this.#bytes + data.length > bytesMax)) return Promise.reject(overloaded())
-    const settle = Promise.withResolvers<Proposed>()
     const abort = () => change.reject(signal?.reason)
     const end = () => {
       signal?.removeEventListener('abort', abort)
       this.#open.delete(change)
       this.#bytes -= data.length
     }
-    const change = new Change({ data, sinceMs: this.#clock.monotonicMs(), lease }, { settle, end })
+    const change = new Change({ data, sinceMs: this.#clock.monotonicMs(), lease }, end)
     signal?.addEventListener('abort', abort, { once: true })
     this.#open.add(change)
     this.#bytes += data.length
     this.#queue.push(change)
-    return settle.promise
+    return change.answer
   }
 
   /** The next one to be planned. */

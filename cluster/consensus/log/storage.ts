@@ -185,7 +185,7 @@ export class LogStorage {
       if (entry.type === 'configuration') this.#configure(entry.index, entry.configuration, writes)
       this.#lastIndex = entry.index
     }
-    if (hardState !== null) writes.push({ type: 'put', key: hardStateKey, value: sealHardState(hardState) })
+    if (hardState !== null) writes.push(hardStateWrite(hardState))
     return writes
   }
 
@@ -276,9 +276,7 @@ export class LogStorage {
       this.#configure(indexed.index, indexed.configuration, writes)
       this.#changes.push(...later)
     }
-    writes.push(...this.truncationWrites({ index, term }))
-    writes.push({ type: 'put', key: hardStateKey, value: sealHardState(hardState) })
-    return writes
+    return [...writes, ...this.truncationWrites({ index, term }), hardStateWrite(hardState)]
   }
 
   /** Entries from `from` to `to`, both included, up to about `bytesMax`, at least one. @throws Error if one is missing or damaged */
@@ -326,6 +324,6 @@ export async function orCannotStart<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-function sealHardState({ term, vote, commit }: HardState): Uint8Array {
-  return seal([term, vote, commit])
+function hardStateWrite({ term, vote, commit }: HardState): WriteOp {
+  return { type: 'put', key: hardStateKey, value: seal([term, vote, commit]) }
 }

@@ -3,7 +3,7 @@
  * knows none of them: it verifies a chain of lists, in which at least half of the voters of one list must have signed the next.
  */
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { encode } from 'cborg'
 import { z } from 'zod'
 import { invalid } from '../../../src/errors.ts'
@@ -210,18 +210,13 @@ export class SignedMemberLists {
 
   #store(indexed: IndexedConfiguration): NamedList {
     const list = this.#withName(indexed)
-    const known = this.#stored.get(list.name)
-    if (known === undefined) this.#stored.set(list.name, list)
-    return known ?? list
+    return this.#stored.getOrInsert(list.name, list)
   }
 
   #withName({ index, configuration }: IndexedConfiguration, signatures: ReadonlyMap<NodeId, Uint8Array> = new Map()): NamedList {
     const members = sorted(configuration)
     const statement = encode(['flotilla members', this.#clusterId, index, encodeConfiguration(members)])
-    const name = createHash('sha256')
-      .update(statement)
-      .digest('base64url')
-      .slice(0, (nameBytes * 4) / 3)
+    const name = hash('sha256', statement, 'base64url').slice(0, (nameBytes * 4) / 3)
     return { index, configuration: members, name, statement, signatures: new Map(signatures) }
   }
 

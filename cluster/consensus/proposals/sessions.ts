@@ -154,9 +154,8 @@ export class Sessions {
   }
 
   #markChanged(origin: string, ...changed: readonly number[]): void {
-    const pages = this.#changed.get(origin) ?? new Set()
+    const pages = this.#changed.getOrInsertComputed(origin, () => new Set())
     for (const page of changed) pages.add(page)
-    this.#changed.set(origin, pages)
   }
 }
 

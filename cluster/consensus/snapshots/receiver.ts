@@ -90,16 +90,7 @@ export class SnapshotReceiver {
 
   /** Starts fetching if this peer needs a snapshot. */
   wake(): void {
-    const { tasks, wanted } = this.#parts
-    if (this.#isRunning || this.#complete !== undefined || wanted() === null) return
-    this.#isRunning = true
-    tasks.run('snapshot', async stop => {
-      try {
-        await this.#run(stop)
-      } finally {
-        this.#isRunning = false
-      }
-    })
+    if (!this.#isRunning && this.#complete === undefined && this.#parts.wanted() !== null) this.#runAlone(stop => this.#run(stop))
   }
 
   /** Deletes the progress. Write it in the batch in which the snapshot replaces the state. */
@@ -115,17 +106,12 @@ export class SnapshotReceiver {
   }
 
   #clearInBackground(): void {
-    if (this.#isRunning) return
+    if (!this.#isRunning) this.#runAlone(() => this.#clear().catch(this.#parts.onFatal))
+  }
+
+  #runAlone(work: (stop: AbortSignal) => Promise<void>): void {
     this.#isRunning = true
-    this.#parts.tasks.run('snapshot', async () => {
-      try {
-        await this.#clear()
-      } catch (error) {
-        this.#parts.onFatal(error)
-      } finally {
-        this.#isRunning = false
-      }
-    })
+    this.#parts.tasks.run('snapshot', stop => work(stop).finally(() => (this.#isRunning = false)))
   }
 
   async #run(stop: AbortSignal): Promise<void> {

@@ -12,6 +12,7 @@ import {
   requestIn,
   requestsOf
 } from '../../../src/pin-requests.ts'
+import { batches } from '../../../src/runtime/batches.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import { firstBytesOf, type Moment } from '../../../src/text/moment.ts'
 import type { Pin } from '../../../src/types.ts'
@@ -95,14 +96,7 @@ export async function* requested(rows: Rows, filter: RequestFilter, among?: read
   const { user, name } = filter
   const suffixes = suffixesIn(rows, ownHead(user ?? '', name ?? ''), filter)
   const merged = user === undefined ? mergedSuffixes(suffixes, suffixesIn(rows, headOf(name), filter)) : suffixes
-  let page: Uint8Array[] = []
-  for await (const suffix of among ? suffixesAmong(among, filter) : merged) {
-    page.push(suffix)
-    if (page.length < pageMax) continue
-    yield* await read(rows, page, filter)
-    page = []
-  }
-  yield* await read(rows, page, filter)
+  for await (const page of batches(among ? suffixesAmong(among, filter) : merged, pageMax)) yield* await read(rows, page, filter)
 }
 
 /** The rows of the requests of all users that correspond to a range of the pins' name or time index. */

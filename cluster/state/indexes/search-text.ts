@@ -51,11 +51,7 @@ const everybody = '*'
 const codes = new Map<string, string>()
 
 function codeOf(peer: string): string {
-  const known = codes.get(peer)
-  if (known !== undefined) return known
-  const code = `@${codes.size.toString(36)}`
-  codes.set(peer, code)
-  return code
+  return codes.getOrInsertComputed(peer, () => `@${codes.size.toString(36)}`)
 }
 
 export function holderNeedles(peer: PeerId): readonly string[] {

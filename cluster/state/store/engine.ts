@@ -196,8 +196,7 @@ export class GroupCommitStore implements Store {
   async clear(range: Range): Promise<void> {
     // Each batch continues at the last one, because the engine would step over all deleted rows again.
     for (let { gte } = range; ;) {
-      const keys: Uint8Array[] = []
-      for await (const [key] of this.rows({ ...range, gte }, { limit: clearBatch })) keys.push(key)
+      const keys = await Array.fromAsync(this.rows({ ...range, gte }, { limit: clearBatch }), ([key]) => key)
       if (keys.length === 0) return
       gte = keys.at(-1) ?? gte
       const deletes = keys.map((key): WriteOp => ({ type: 'delete', key }))
@@ -342,9 +341,4 @@ export class GroupCommitStore implements Store {
   #requireOpen(): void {
     if (this.#closing) throw new ClusterError({ code: 'storage_failed' }, 'the store is closed')
   }
-}
-
-/** `bytes` as a Buffer: one of the bindings would store a plain Uint8Array as the text of its numbers. */
-export function buffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

@@ -134,7 +134,12 @@ export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
   return Buffer.compare(one, other) === 0
 }
 
+/** Returns the same memory as a Buffer. One of the bindings would store a plain Uint8Array as the text of its numbers. */
+export function buffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}
+
 /** Bytes as a key of a `Map`, with one character for each byte. */
 export function keyText(bytes: Uint8Array, start = 0): string {
-  return (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)).toString('latin1', start)
+  return buffer(bytes).toString('latin1', start)
 }

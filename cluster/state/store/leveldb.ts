@@ -1,7 +1,8 @@
 /** LevelDB by `classic-level`. It is prebuilt for every platform, so it runs if RocksDB is not installed. */
 
 import { ClassicLevel } from 'classic-level'
-import { type Binding, buffer } from './engine.ts'
+import type { Binding } from './engine.ts'
+import { buffer } from './keys.ts'
 import { verifyTables } from './table-files.ts'
 
 /**

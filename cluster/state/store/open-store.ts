@@ -1,8 +1,9 @@
 /** Opens the store of a data folder with the engine that made it. A new folder gets RocksDB if it is installed, else LevelDB. */
-import { access, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClusterError, cannotStart, messageOf } from '../../../src/errors.ts'
 import { reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
+import { readIfExists } from '../../../src/runtime/files.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import { checkCloseCount } from './close-count.ts'
 import { damageAdvice, damageOf, requireNoRecordedDamage, StoreDamage } from './damage.ts'
@@ -57,7 +58,7 @@ export async function openStore(folder: string, settings: StoreSettings): Promis
 
 /** Without the file `CURRENT`, an engine would begin a new store, and delete the tables of the old one. */
 async function requireCurrentFile(folder: string): Promise<void> {
-  const names = (await optional(readdir(folder))) ?? []
+  const names = await namesIn(folder)
   const hasRows = names.some(name => /^\d+\.(ldb|sst|log)$/.test(name))
   if (hasRows && !names.includes('CURRENT')) throw new StoreDamage('the file CURRENT is missing')
 }
@@ -65,12 +66,10 @@ async function requireCurrentFile(folder: string): Promise<void> {
 /** The engine of an existing folder. If the file `engine` is lost, the other files decide: a second, empty store would be far worse. */
 async function engineOf(folder: string): Promise<Engine | undefined> {
   const file = join(folder, 'engine')
-  const text = (await optional(readFile(file, 'utf8')))?.trim() ?? ''
+  const text = (await readIfExists(file))?.trim() ?? ''
   if (text === 'rocksdb' || text === 'leveldb') return text
   if (text !== '') throw cannotStart(`${file} should name an engine (rocksdb or leveldb), not "${text.slice(0, 40)}"`)
-  for (const engine of ['rocksdb', 'leveldb'] as const) {
-    if ((await optional(access(join(folder, engine, 'CURRENT')).then(() => engine))) !== undefined) return engine
-  }
+  for (const engine of ['rocksdb', 'leveldb'] as const) if ((await namesIn(join(folder, engine))).includes('CURRENT')) return engine
   return undefined
 }
 
@@ -87,13 +86,9 @@ async function choose(wanted: Engine | 'auto', { rocksdb, log }: StoreSettings):
   return { engine: 'leveldb' }
 }
 
-async function optional<T>(answer: Promise<T>): Promise<T | undefined> {
-  try {
-    return await answer
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
+/** A folder that does not exist has no names. */
+function namesIn(folder: string): Promise<readonly string[]> {
+  return readdir(folder).catch(error => (error.code === 'ENOENT' ? [] : Promise.reject(error)))
 }
 
 const damagedFiles = `its files are damaged or missing. ${damageAdvice}`

@@ -7,7 +7,9 @@ import { execFile } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { type Binding, buffer, type RowIterator } from './engine.ts'
+import { tryParse } from '../../../src/errors.ts'
+import type { Binding, RowIterator } from './engine.ts'
+import { buffer } from './keys.ts'
 import type { Range, WriteOp } from './store.ts'
 import { verifyTables } from './table-files.ts'
 
@@ -41,11 +43,7 @@ export function findRocksDb(folder?: string): string | undefined {
 }
 
 function resolve(from: string, name: string): string | undefined {
-  try {
-    return createRequire(from).resolve(name)
-  } catch {
-    return undefined
-  }
+  return tryParse(() => createRequire(from).resolve(name))
 }
 
 /** Whether the binding at `path` loads on this Node.js. A child process tries it, because a failure aborts the process. */

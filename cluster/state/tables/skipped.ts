@@ -25,12 +25,10 @@ const cidsMax = 200
 
 /** All skipped entries, the oldest first. */
 export async function readSkipped(rows: Rows): Promise<SkippedEntry[]> {
-  const entries: SkippedEntry[] = []
-  for await (const [row, value] of rows.rows(prefixRange(prefix))) {
+  return Array.fromAsync(rows.rows(prefixRange(prefix)), ([row, value]) => {
     const [cause, cids] = shape.parse(decode(value))
-    entries.push({ index: numberOf(prefix, row), cause, cids: new Set(cids.map(cidFromBytes)) })
-  }
-  return entries
+    return { index: numberOf(prefix, row), cause, cids: new Set(cids.map(cidFromBytes)) }
+  })
 }
 
 /**

@@ -56,8 +56,7 @@ export class TablesDraft {
   /** @returns `false` for a conflict, which writes nothing */
   apply(table: Table, change: unknown, index: number): boolean {
     const view = this.#views.of(table)
-    const written = this.#latest.get(table) ?? new Map<string, TableRow>()
-    this.#latest.set(table, written)
+    const written = this.#latest.getOrInsert(table, new Map())
     const draft: TableDraft<unknown, unknown> = {
       view,
       written,

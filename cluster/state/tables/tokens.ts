@@ -4,7 +4,7 @@
  * Pin quotas are enforced by compare-and-set. The proposer counts the pins of the prefix, and names the last pin that was agreed under its
  * quota. If another one was agreed meanwhile, the operation does nothing, and the proposer counts again.
  */
-import { createHash } from 'node:crypto'
+import { hash as hashOf } from 'node:crypto'
 import { decode, encode } from 'cborg'
 import { z } from 'zod'
 import { type Right, rights } from '../../../src/api/rights.ts'
@@ -115,9 +115,7 @@ export function nameIn(change: TokenChange): string {
 
 /** The SHA-256 of the token's row. */
 export function digestOf(token: AgreedToken): string {
-  return createHash('sha256')
-    .update(encode(fieldsOf(token)))
-    .digest('hex')
+  return hashOf('sha256', encode(fieldsOf(token)))
 }
 
 /** Records a pin that was agreed under a quota. */
@@ -205,7 +203,7 @@ export function swapOfFields(fields: readonly unknown[]): TokenSwap | undefined 
   const [name, basedOn, row] = read.data
   const token = row === null ? null : tokenOf(row)
   if (token === undefined || (token !== null && token.name !== name)) return undefined
-  return { verb: 'swap', name, basedOn: basedOn && hexOf(basedOn), token }
+  return { verb: 'swap', name, basedOn: basedOn?.toHex() ?? null, token }
 }
 
 export function isQuota({ prefix, lastPin }: { readonly prefix: unknown; readonly lastPin: unknown }): boolean {
@@ -230,7 +228,7 @@ function tokenOf(fields: unknown): AgreedToken | undefined {
   if (may === undefined) return undefined
   return {
     name,
-    hash: hexOf(hash),
+    hash: hash.toHex(),
     may,
     prefix,
     expireAt,
@@ -239,10 +237,6 @@ function tokenOf(fields: unknown): AgreedToken | undefined {
     createdAt,
     createdBy,
     ...(copiesMax !== null && { copiesMax }),
-    ...(previous !== null && { previous: { hash: hexOf(previous[0]), until: previous[1] } })
+    ...(previous !== null && { previous: { hash: previous[0].toHex(), until: previous[1] } })
   }
-}
-
-function hexOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('hex')
 }
