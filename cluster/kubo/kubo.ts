@@ -8,6 +8,7 @@
 import { z } from 'zod'
 import { isEmptyBlock } from '../../src/blocks/verify.ts'
 import { isFault, refused } from '../../src/errors.ts'
+import { KuboError } from '../../src/kubo/kubo-error.ts'
 import { settingOf } from '../../src/kubo/recommended-settings.ts'
 import { hasWrapped, parseRepoStat } from '../../src/kubo/repo-stat.ts'
 import { isAtLeast, recommendedKubo } from '../../src/kubo/versions.ts'
@@ -36,7 +37,7 @@ import { SharedLookups } from './shared-lookups.ts'
 import { SharedUnpins } from './shared-unpins.ts'
 import { StallTimeout } from './stall-timeout.ts'
 import { Swarm } from './swarm.ts'
-import { badResponse, hasStalled, KuboError, Transport, type TransportSettings } from './transport.ts'
+import { badResponse, hasStalled, Transport, type TransportSettings } from './transport.ts'
 
 export interface KuboSettings extends TransportSettings {
   /** A pin fails after this time without a new block, and is tried again later. Within this time Kubo is called several times. */
@@ -212,7 +213,7 @@ export class Kubo implements AsyncDisposable {
         return true
       }
       // A pin that has read a node holds the lock already. A garbage collection may wait for this very pin, which must time out then.
-      const shouldKeepWaiting = async () => (last.nodes === 0 ? this.isHoldingPins() : (isWorthWaiting?.() ?? false))
+      const shouldKeepWaiting = async () => (last.nodes === 0 ? this.pinLock.isBlocked() : (isWorthWaiting?.() ?? false))
       await this.#transport.call({ path, onLine, idleMs, signal, shouldKeepWaiting })
       if (!isPinned) throw badResponse('Kubo ended the pin without saying that it is pinned')
     }
@@ -253,7 +254,7 @@ export class Kubo implements AsyncDisposable {
   update(from: Cid, { cid, isQuiet }: NamedPin, { readMs, signal }: { readonly readMs: number } & Abortable): Promise<void> {
     const path = `pin/update?arg=${from}&arg=${cid}&unpin=false${isQuiet ? quietly : ''}`
     const idleMs = Math.min(timerMsMax, this.#settings.pinTimeoutMs + readMs)
-    const call = this.#transport.call({ path, idleMs, signal, mayTakeLong: true, shouldKeepWaiting: () => this.isHoldingPins() })
+    const call = this.#transport.call({ path, idleMs, signal, mayTakeLong: true, shouldKeepWaiting: () => this.pinLock.isBlocked() })
     const confirm = (text: string) => this.#transport.parse(text, schemas.pinUpdate)
     return this.#countPins(1, signal, call.then(confirm))
   }
@@ -275,7 +276,7 @@ export class Kubo implements AsyncDisposable {
     const { unpinTimeoutMs: idleMs } = this.#settings
     const path = `pin/rm?${cids.map(cid => `arg=${cid}`).join('&')}`
     try {
-      await this.#transport.call({ path, signal, idleMs, shouldKeepWaiting: () => this.isHoldingPins() })
+      await this.#transport.call({ path, signal, idleMs, shouldKeepWaiting: () => this.pinLock.isBlocked() })
       this.#unpins++
     } finally {
       // A call that fails may have removed all but the last, and too low a count would hide garbage.
@@ -295,7 +296,8 @@ export class Kubo implements AsyncDisposable {
   async nameOf({ cid, mode }: KuboPin, { isLikely, signal }: LookupOptions = {}): Promise<string | null> {
     if (isLikely && mode === 'recursive') return this.#sharedLookups.nameOf(cid, { signal })
     const path = `pin/ls?arg=${cid}&type=${mode}&names=true`
-    const { status, text } = await this.#transport.request({ path, idleMs: this.#settings.requestTimeoutMs, signal })
+    const { status, body } = await this.#transport.request({ path, idleMs: this.#settings.requestTimeoutMs, signal })
+    const text = body.toString()
     if (status === 200) return Object.values(this.#transport.parse(text, schemas.pinLookup).Keys)[0]?.Name ?? ''
     // This runs for each new pin, and the usual answer is no. So do not create an error for it.
     if (text.includes('is not pinned"')) return null
@@ -338,11 +340,6 @@ export class Kubo implements AsyncDisposable {
       if (names.size > max) return null
       throw error
     }
-  }
-
-  /** See {@link PinLock.isBlocked}. */
-  isHoldingPins(): Promise<boolean> {
-    return this.pinLock.isBlocked()
   }
 
   /** See {@link PinLock.isCollecting}. */

@@ -2,6 +2,8 @@
 import { z } from 'zod'
 import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
+import { Semaphore } from '../../src/runtime/semaphore.ts'
+import { groupsOf } from '../../src/runtime/shared-step.ts'
 import type { Transport } from './transport.ts'
 
 const connectionList = z.object({ Peers: z.array(z.object({ Addr: z.string(), Peer: z.string() })).nullish() })
@@ -28,7 +30,7 @@ const searchMs = 250
 export class Swarm {
   readonly #transport: Transport
   /** Changes of peerings run one after the other. */
-  #lastPeeringChange: Promise<void> = Promise.resolve()
+  readonly #peeringChanges = new Semaphore(1)
 
   constructor(transport: Transport) {
     this.#transport = transport
@@ -104,9 +106,9 @@ export class Swarm {
   async udpTransports(names: readonly string[], { signal }: Abortable): Promise<readonly string[] | null> {
     const addressOf = (name: string) => `/ip4/0.0.0.0/udp/9/${name}`
     const query = queryOf([absentTransport, ...names].map(name => `${addressOf(name)}/p2p/${nobody}`))
-    const { text } = await this.#transport.request({ path: `swarm/connect?${query}&timeout=${searchMs}ms`, signal })
-    if (text.includes('deadline exceeded')) throw new ClusterError({ code: 'timeout' }, 'Kubo is too busy to name its transports')
-    const isAbsent = (name: string) => text.includes(`[${addressOf(name)}] no transport for protocol`)
+    const { body } = await this.#transport.request({ path: `swarm/connect?${query}&timeout=${searchMs}ms`, signal })
+    if (body.includes('deadline exceeded')) throw new ClusterError({ code: 'timeout' }, 'Kubo is too busy to name its transports')
+    const isAbsent = (name: string) => body.includes(`[${addressOf(name)}] no transport for protocol`)
     return isAbsent(absentTransport) ? names.filter(name => !isAbsent(name)) : null
   }
 
@@ -128,23 +130,18 @@ export class Swarm {
    */
   async setPeerings(owner: string, wanted: () => ReadonlySet<string>, { signal }: Abortable = {}): Promise<void> {
     const tag = `/sni/flotilla-${owner}`
-    const change = this.#lastPeeringChange.then(async () => {
-      const ids = wanted()
-      const present = await this.peerings({ signal })
-      const surplus = [...present].filter(([id, addresses]) => addresses.join() === tag && !ids.has(id)).map(([id]) => id)
-      const missing = [...ids].filter(id => !present.has(id)).map(id => `${tag}/p2p/${id}`)
-      await this.#changePeerings('rm', surplus, { signal })
-      await this.#changePeerings('add', missing, { signal })
-    })
-    this.#lastPeeringChange = change.catch(() => {})
-    await change
+    using _turn = await this.#peeringChanges.acquire()
+    const ids = wanted()
+    const present = await this.peerings({ signal })
+    const surplus = [...present].filter(([id, addresses]) => addresses.join() === tag && !ids.has(id)).map(([id]) => id)
+    const missing = [...ids].filter(id => !present.has(id)).map(id => `${tag}/p2p/${id}`)
+    await this.#changePeerings('rm', surplus, { signal })
+    await this.#changePeerings('add', missing, { signal })
   }
 
   async #changePeerings(command: 'add' | 'rm', args: readonly string[], { signal }: Abortable): Promise<void> {
-    for (let at = 0; at < args.length; at += peeringsPerCall) {
-      const path = `swarm/peering/${command}?${queryOf(args.slice(at, at + peeringsPerCall))}`
-      await this.#transport.call({ path, signal: deadline(callMs, signal) })
-    }
+    for (const some of groupsOf(args, peeringsPerCall))
+      await this.#transport.call({ path: `swarm/peering/${command}?${queryOf(some)}`, signal: deadline(callMs, signal) })
   }
 
   async #connections({ signal }: Abortable) {
