@@ -42,7 +42,7 @@ export interface MoveWeight {
   readonly isSpreading?: boolean
 }
 
-interface MoveOptions extends Abortable, Partial<MoveWeight> {
+export interface MoveOptions extends Abortable, Partial<MoveWeight> {
   readonly isBalance?: boolean
 }
 

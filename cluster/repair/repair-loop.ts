@@ -67,6 +67,7 @@ import type { Pinset } from '../state/pinset.ts'
 import { FailingCopies, type FailingCopiesParts } from './failing-copies.ts'
 import { HolderRules, type Need, needs } from './holder-rules.ts'
 import type { MoveLimits } from './move-progress.ts'
+import { MoveSteps } from './move-steps.ts'
 import { Moves, type MovesParts, type MoveWeight } from './moves.ts'
 import { notLeading, RepairQueue, type RepairQueueParts } from './repair-queue.ts'
 import { Spreader, type SpreaderParts } from './spreader.ts'
@@ -109,6 +110,7 @@ const none: PinTally['summary'] = { count: 0, named: [] }
 
 export class RepairLoop implements CountObserver {
   readonly moves: Moves
+  readonly steps: MoveSteps
   readonly failing: FailingCopies
   readonly #parts: RepairLoopParts
   readonly #settings: RepairLoopSettings
@@ -132,6 +134,7 @@ export class RepairLoop implements CountObserver {
     this.#parts = parts
     this.#settings = settings
     this.moves = new Moves(parts, settings)
+    this.steps = new MoveSteps({ ...parts, moves: this.moves })
     this.failing = new FailingCopies({ ...parts, candidates: () => this.#situation.rules.candidates })
   }
 
@@ -241,7 +244,7 @@ export class RepairLoop implements CountObserver {
   #newSpreader(queue: RepairQueue): Spreader {
     return new Spreader(this.#parts, {
       queue,
-      moves: this.moves,
+      steps: this.steps,
       admit: (next, options) => this.#admit(next, options),
       rules: () => this.#situation.rules.spread,
       onMoved: pin => this.#noteMove(pin.cid, isPlacedByHand(pin) ? 'a chosen peer is available' : 'that spreads the copies better')
@@ -344,7 +347,7 @@ export class RepairLoop implements CountObserver {
   }
 
   #noteMove(cid: Cid, reason: string): void {
-    if (!this.#unreported.get(reason)?.push(cid)) this.#unreported.set(reason, [cid])
+    this.#unreported.getOrInsert(reason, []).push(cid)
   }
 
   #reportMoves(): void {

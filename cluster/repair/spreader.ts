@@ -20,18 +20,19 @@ import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { pinsOf } from '../copies/cid-pages.ts'
 import type { PeerCopies } from '../copies/view.ts'
-import type { Relocated, Relocator } from '../pins/relocator.ts'
-import { type Candidate, withoutHolders } from '../placement/allocator.ts'
+import type { Relocator } from '../pins/relocator.ts'
+import type { Candidate } from '../placement/allocator.ts'
 import { afterFetching, hasRoomFor } from '../placement/room.ts'
 import { predatesMarks, type SpreadRules } from '../placement/spread-rules.ts'
 import type { SpreadReport } from '../reports/report.ts'
 import { GroupPass } from './group-pass.ts'
 import type { HolderReplacer } from './holder-replacer.ts'
-import { elastic, type Moves, type MoveWeight } from './moves.ts'
+import { type HolderChange, type MoveSteps, without } from './move-steps.ts'
+import { elastic, type MoveWeight } from './moves.ts'
 import type { RepairQueue, RepairQueueParts } from './repair-queue.ts'
 
 export interface SpreaderParts extends Pick<RepairQueueParts, 'pinset' | 'measure' | 'space'> {
-  readonly relocator: Pick<Relocator, 'agree' | 'findOtherCopies'>
+  readonly relocator: Pick<Relocator, 'findOtherCopies'>
   readonly replacer: HolderReplacer
   /** A pin from before this time, in Unix milliseconds, may have been placed by hand without a mark. */
   readonly marksSince: () => number
@@ -43,7 +44,7 @@ export interface SpreaderParts extends Pick<RepairQueueParts, 'pinset' | 'measur
 /** What the spreader shares with repairs. */
 interface SharedWithRepairs {
   readonly queue: RepairQueue
-  readonly moves: Pick<Moves, 'trackFetch'>
+  readonly steps: MoveSteps
   /** Waits for the limits, for a short time. @returns how many of `next` may begin */
   readonly admit: (next: readonly MoveWeight[], options: Abortable) => Promise<number>
   /** For the members as they are now. */
@@ -128,22 +129,19 @@ export class Spreader {
   }
 
   async #removeHolders(pins: readonly Pin[], options: Abortable): Promise<void> {
-    const answers = await this.#loop.queue.askHolders(pins, options)
-    const changes: Relocated[] = []
-    const failures: (readonly [Pin, PeerId])[] = []
-    for (const before of pins) {
-      const failed = this.#replaceableHolder(before, answers)
-      const removed = failed ?? this.#loop.rules().holderToRemove(before)
-      const after = removed && without(before, removed)
-      if (!after || !this.#hasCopies(after, answers)) this.#surplus.skip(before.cid, 'incomplete')
-      else if (failed) failures.push([before, failed])
-      else changes.push({ before, after })
+    const { queue, rules, steps } = this.#loop
+    const answers = await queue.askHolders(pins, options)
+    const removals: HolderChange[] = []
+    const failures: HolderChange[] = []
+    for (const pin of pins) {
+      const failed = this.#replaceableHolder(pin, answers)
+      const removed = failed ?? rules().holderToRemove(pin)
+      if (!removed || !this.#hasCopies(without([pin, removed]), answers)) this.#surplus.skip(pin.cid, 'incomplete')
+      else if (failed) failures.push([pin, failed])
+      else removals.push([pin, removed])
     }
-    const { relocator, replacer } = this.#parts
-    await Array.fromAsync(relocator.agree(changes, options))
-    const takeOff = ([pin, peer]: readonly [Pin, PeerId]): Promise<boolean> =>
-      replacer.replace(pin, { cause: 'optional move', peers: [peer] }, options)
-    await inParallel(failures, takeOff, { concurrency: takenOffAtOnce })
+    await steps.takeOff(removals, options)
+    await inParallel(failures, failure => steps.takeBack(failure, options), { concurrency: takenOffAtOnce })
   }
 
   /** The holder that was added last, if it keeps failing and another member would also improve the pin. */
@@ -152,7 +150,7 @@ export class Spreader {
     const copy = added?.lackingCopy(pin)
     if (!added || copy?.status !== 'pin_error' || copy.errorCode === 'cancelled' || copy.attemptCount < attemptsMax) return undefined
     const isOther = ({ id }: Candidate): boolean => id !== added.peer && !this.#isBackedOff(pin.cid, id)
-    return this.#loop.rules().holderToAdd(without(pin, added.peer), isOther) && added.peer
+    return this.#loop.rules().holderToAdd(without([pin, added.peer]), isOther) && added.peer
   }
 
   async #additionsFor(pins: readonly Pin[], options: Abortable): Promise<Addition[]> {
@@ -172,25 +170,26 @@ export class Spreader {
 
   /** A pin that has changed since it was read is a conflict, and is left to the next pass. */
   async #addHolders({ signal }: Abortable): Promise<void> {
-    const { admit, rules, moves, onMoved } = this.#loop
-    const { relocator, replacer, space } = this.#parts
+    const { admit, rules, steps, onMoved } = this.#loop
+    const { replacer, space } = this.#parts
     const admitted = this.#additions.splice(0, await admit(this.#additions, { signal }))
-    const changes: Relocated[] = []
+    const changes: HolderChange[] = []
     let members = space.members()
     for (const { pin, ...copy } of admitted) {
       const withRoom = members.flatMap(one => (hasRoomFor(one, copy) ? one.id : []))
       const added = rules().holderToAdd(pin, ({ id }) => withRoom.includes(id) && !this.#isBackedOff(pin.cid, id))
       if (added !== undefined) {
         members = afterFetching(members, [added], copy)
-        changes.push({ before: pin, after: { ...pin, allocations: [...pin.allocations, added] } })
+        changes.push([pin, added])
       } else if (rules().verdictOf(pin) === 'improvable') this.#improvable.skip(pin.cid, 'no room')
     }
-    for await (const { before, after } of relocator.agree(changes, { signal })) {
+    for await (const { before, after } of steps.add(changes, { signal })) {
       onMoved(after)
       const weight = admitted.find(({ pin }) => pin === before)
-      void moves.trackFetch(after, before, { ...weight, signal }).then(isComplete => {
+      const added = changes.find(([pin]) => pin === before)?.[1] as PeerId // each agreed change is one of these
+      void steps.awaitCopy([after, added], { ...weight, signal }).then(isComplete => {
         // A member that gives the pin back for lack of space tells the leader nothing else.
-        if (!isComplete) replacer.failedMoves.note(after, { cause: 'optional move', peers: after.allocations.slice(-1) })
+        if (!isComplete) replacer.failedMoves.note(after, { cause: 'optional move', peers: [added] })
       })
     }
   }
@@ -204,8 +203,4 @@ export class Spreader {
     const holders = this.#loop.rules().presentHolders(pin)
     return holders.every(holder => answers.some(copies => copies.peer === holder && copies.lackOf(pin) === null))
   }
-}
-
-function without(pin: Pin, holder: PeerId): Pin {
-  return { ...pin, allocations: withoutHolders(pin, [holder]) }
 }

@@ -417,8 +417,8 @@ export const mutations: readonly Mutation[] = [
   {
     name: 'replaces-the-holder-before-the-copy-is-made',
     file: 'features/balance/balancer',
-    line: '[...pin.allocations, move.to]',
-    wrong: 'pin.allocations.map(id => (id === move.from ? move.to : id))'
+    line: '[[before, move.to]]',
+    wrong: '[[{ ...before, allocations: before.allocations.filter(id => id !== move.from) }, move.to]]'
   },
   {
     name: 'ends-a-move-whose-fetch-was-interrupted',

@@ -415,8 +415,6 @@ export class PlacementWorld implements Disposable {
       {
         ...surveying,
         automatic: { hindrance: undefined },
-        pins,
-        replacer,
         repinner,
         measure,
         grace: { applies: () => false },

@@ -28,11 +28,11 @@ export interface BalanceFeature extends Feature<BalanceApi> {
 const marksSection = reportSection('marksSince', z.number())
 
 export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPolicy }): BalanceFeature {
-  const { self, clock, log, settings, store, monitor, pinset, pins, ipfs, repair, emit } = core
+  const { self, clock, log, settings, store, monitor, pinset, ipfs, repair, emit } = core
   const { consensus, requireState, isLeader } = core.agreed
   const { candidates, roster, nowMs } = core.peers
-  const { view, repositories, measure, grace, replacer } = core.copies
-  const shared = { pinset, pins, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
+  const { view, repositories, measure, grace } = core.copies
+  const shared = { pinset, candidates, isLeader, emit, clock, log, view, nowMs, nameOf: (peer: PeerId) => nameOf(roster.peers, peer) }
   const record = new BalanceRecord({ ...shared, consensus })
   const reportedMs = (): readonly number[] => candidates().flatMap(({ id }) => marksSection.of(monitor.of(id)?.report) ?? [])
   const marks = new Marks({ store, pinset, isReady: () => consensus.isReady, reportedMs, nowMs })
@@ -54,7 +54,7 @@ export function buildBalance(core: Core, { policy }: { readonly policy: AgreedPo
     candidates().every(({ id }) => reportOf(id).marksSince !== undefined) ? marks.since && planner.marksSince : undefined
   const automatic = buildAutoBalance(core, { record, planner, policy, createdAt, nameOf: shared.nameOf })
   const balancer = new Balancer(
-    { ...shared, record, automatic: automatic.balancer, sizes, reportOf, repinner: repair.repinner, replacer, measure, grace },
+    { ...shared, record, automatic: automatic.balancer, sizes, reportOf, repinner: repair.repinner, measure, grace },
     settings.restoring
   )
   const calls = new BalanceCalls({ ...shared, record, planner, requireState })

@@ -14,7 +14,6 @@ import type { BalanceState, Cid, PeerId, Pin } from '../../../src/types.ts'
 import { fingerprint, notStarted } from '../../copies/copy.ts'
 import type { MeasureOptions } from '../../copies/holder-sizes.ts'
 import type { CopiesView } from '../../copies/view.ts'
-import type { Pins } from '../../pins/pins.ts'
 import type { HolderGrace } from '../../repair/holder-grace.ts'
 import type { RepairLoop, RepairLoopParts, RepairLoopSettings } from '../../repair/repair-loop.ts'
 import { unavailabilityOf } from '../../reports/availability.ts'
@@ -26,13 +25,12 @@ import { type BalanceRecord, movedTotalsOf } from './balance-record.ts'
 import { type AgreedBalance, type Move, movesMax } from './balance-table.ts'
 
 export interface BalancerParts
-  extends Pick<RepairLoopParts, 'replacer' | 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
+  extends Pick<RepairLoopParts, 'candidates' | 'isLeader' | 'emit' | 'clock' | 'log'>,
     Pick<BalancePlannerParts, 'sizes' | 'reportOf'> {
   readonly record: BalanceRecord
   readonly automatic: Pick<AutoBalancer, 'hindrance'>
   readonly pinset: Pick<Pinset, 'get' | 'list'>
-  readonly pins: Pick<Pins, 'setHolders'>
-  readonly repinner: Pick<RepairLoop, 'moves' | 'isRepairing'>
+  readonly repinner: Pick<RepairLoop, 'moves' | 'steps' | 'isRepairing'>
   readonly view: Pick<CopiesView, 'copy' | 'manual'>
   readonly grace: Pick<HolderGrace, 'applies'>
   /** The bytes of pins; `null` where no holder knows them. Calls `onMeasuring` if one of those is still being measured. */
@@ -307,7 +305,7 @@ export class Balancer {
 
   /** Adds the new holder, unless an earlier leader has. @returns the pin with both holders, or else what has become of the move */
   async #begin(move: Move, row: AgreedBalance, step: Step): Promise<Pin | Outcome> {
-    const { pinset, pins, repinner } = this.#parts
+    const { pinset, repinner } = this.#parts
     const { signal, cancelled } = step
     const isHeldBack = () => cancelled.aborted || this.#hindrance(row).reason !== ''
     if (!(await pinset.get(move.cid))?.allocations.includes(move.to)) {
@@ -321,20 +319,21 @@ export class Balancer {
           () => false
         ))
       if (!mayBegin || isHeldBack()) return row.state === 'stopping' ? 'dropped' : 'open'
-      if (!(await this.#haveOthersTheirCopies(move, { signal }))) return 'dropped'
-      const added = (pin: Pin) =>
-        !cancelled.aborted && this.#leveller(row).allows(pin, move) ? [...pin.allocations, move.to].sort() : undefined
-      await pins.setHolders(move.cid, added, { signal })
+      const before = await pinset.get(move.cid)
+      if (before === undefined || !(await this.#haveOthersTheirCopies(before, move, { signal }))) return 'dropped'
+      if (!cancelled.aborted && this.#leveller(row).allows(before, move)) {
+        const agreed = await Array.fromAsync(repinner.steps.add([[before, move.to]], { isSorted: true, signal }))
+        // The pin has changed since it was read, so the next step judges it again.
+        if (agreed.length === 0) return 'open'
+      }
     }
     const pin = await pinset.get(move.cid)
     return pin && hasBoth(pin, move) ? pin : isMoved(pin, move) ? 'moved' : isHeldBack() ? 'open' : 'dropped'
   }
 
   /** A pin that another holder is still fetching would have too few copies among its holders once the old one is taken off. */
-  async #haveOthersTheirCopies({ cid, from }: Move, options: Abortable): Promise<boolean> {
-    const { pinset, view } = this.#parts
-    const pin = await pinset.get(cid)
-    if (pin === undefined) return false
+  async #haveOthersTheirCopies(pin: Pin, { from }: Move, options: Abortable): Promise<boolean> {
+    const { view } = this.#parts
     const copies = await Promise.all(pin.allocations.filter(id => id !== from).map(id => view.copy(id, pin, options)))
     return copies.every(({ status }) => status === 'pinned')
   }
@@ -346,21 +345,14 @@ export class Balancer {
     )
   }
 
-  #track({ to }: Move, pin: Pin, { cancelled }: Step): Promise<unknown> {
-    return this.#parts.repinner.moves.trackFetch(
-      pin,
-      { ...pin, allocations: pin.allocations.filter(id => id !== to) },
-      { signal: cancelled, isBalance: true }
-    )
-  }
-
   /** Waits for the new copy, and takes one of the two holders off the pin. */
   async #finish(move: Move, begun: Pin, row: AgreedBalance, step: Step): Promise<Outcome> {
-    const { pinset, view, candidates, isLeader, clock } = this.#parts
+    const { pinset, view, repinner, candidates, isLeader, clock } = this.#parts
     const { signal, cancelled } = step
     let { version } = begun
     let waits = 1
-    await this.#track(move, begun, step)
+    const awaitCopy = (pin: Pin): Promise<boolean> => repinner.steps.awaitCopy([pin, move.to], { isBalance: true, signal: cancelled })
+    await awaitCopy(begun)
     for (;;) {
       signal.throwIfAborted()
       // The next leader goes on with the fetch.
@@ -376,7 +368,7 @@ export class Balancer {
       if (!isWhole && !cancelled.aborted && (pin.version !== version || isWaitedFor || waits++ < fetchWaitsMax)) {
         version = pin.version
         await clock.sleep(idleMs, { signal })
-        await this.#track(move, pin, step)
+        await awaitCopy(pin)
         continue
       }
       const isInterrupted = cancelled.aborted || this.#hindrance(row).reason !== ''
@@ -392,14 +384,12 @@ export class Balancer {
     pin: Pin,
     { isWhole, isInterrupted, signal }: { readonly isWhole: boolean; readonly isInterrupted: boolean } & Abortable
   ): Promise<Outcome | undefined> {
-    const { pins, replacer, candidates } = this.#parts
-    if (!isWhole && !isInterrupted)
-      return (await replacer.replace(pin, { cause: 'optional move', peers: [to] }, { signal })) ? 'failed' : undefined
+    const { repinner, candidates } = this.#parts
+    if (!isWhole && !isInterrupted) return (await repinner.steps.takeBack([pin, to], { signal })) ? 'failed' : undefined
     // The removal of a peer counts on the other holders.
     const isStaying = candidates().some(({ id, isLeaving, isDraining }) => id === to && !isLeaving && !isDraining)
     const gone = isWhole && isStaying && !isPlacedByHand(pin) ? from : to
-    const without = (now: Pin) => (now.version === pin.version ? now.allocations.filter(id => id !== gone) : undefined)
-    if (!(await pins.setHolders(pin.cid, without, { signal }))) return undefined
+    if ((await repinner.steps.takeOff([[pin, gone]], { signal })) === 0) return undefined
     if (gone === from) return 'moved'
     return isWhole ? 'dropped' : 'open'
   }
