@@ -3,30 +3,23 @@
  * the same new pins, so the highest count is the right one: a peer that was down has missed some.
  */
 
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { z } from 'zod'
-import { messageOf } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { writeStateFile } from '../../src/runtime/files.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { Log } from '../../src/runtime/log.ts'
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { ActivitySlot, PeerId } from '../../src/types.ts'
 import { converted, endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import type { Pinset } from '../state/pinset.ts'
+import { StateFile, type StateFileParts } from './state-file.ts'
 
-export interface ActivityParts {
+export interface ActivityParts extends StateFileParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly members: () => readonly PeerId[]
   readonly pinset: Pick<Pinset, 'onChange'>
   /** Copies that this peer's Kubo has completed since the peer started. */
   readonly arrived: () => number
-  /** Where the counts are kept. */
-  readonly folder: string
   readonly clock: Clock
-  readonly log: Log
 }
 
 const slotMs = 600_000
@@ -46,6 +39,7 @@ const activityEndpoint = endpoint('activity/read', { request: z.null(), response
 
 export class Activity {
   readonly #parts: ActivityParts
+  readonly #file: StateFile
   readonly #own = new Map<number, { pins: number; copies: number }>()
   /** The last response of each peer, which is used while it is unreachable. */
   readonly #lastResponses = new Map<PeerId, Counts>()
@@ -56,6 +50,7 @@ export class Activity {
 
   constructor(parts: ActivityParts) {
     this.#parts = parts
+    this.#file = new StateFile(parts, 'activity.json')
   }
 
   /** Answers calls from other members. */
@@ -132,28 +127,16 @@ export class Activity {
 
   #slot(ms: number): { pins: number; copies: number } {
     this.#isChanged = true
-    const start = slotOf(ms)
-    const slot = this.#own.get(start) ?? { pins: 0, copies: 0 }
-    this.#own.set(start, slot)
-    return slot
-  }
-
-  get #file(): string {
-    return join(this.#parts.folder, 'activity.json')
+    return this.#own.getOrInsert(slotOf(ms), { pins: 0, copies: 0 })
   }
 
   async #read(): Promise<void> {
     this.#isRead = true
-    try {
-      for (const [start, { pins, copies }] of rows.parse(JSON.parse(await readFile(this.#file, 'utf8')))) {
-        const slot = this.#slot(start)
-        slot.pins += pins
-        slot.copies += copies
-      }
-    } catch (error) {
-      // Without the file, counting starts now.
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        this.#parts.log.warn({ reason: messageOf(error) }, 'activity of the last day is lost')
+    // Without the file, counting starts now.
+    for (const [start, { pins, copies }] of (await this.#file.read(rows, 'activity of the last day is lost')) ?? []) {
+      const slot = this.#slot(start)
+      slot.pins += pins
+      slot.copies += copies
     }
   }
 
@@ -162,12 +145,8 @@ export class Activity {
     for (const start of this.#own.keys()) if (start < oldest) this.#own.delete(start)
     if (!this.#isChanged) return
     this.#isChanged = false
-    try {
-      await writeStateFile(this.#file, JSON.stringify(rows.encode(this.#own)))
-    } catch (error) {
-      // The next write has everything.
-      this.#parts.log.debug({ reason: messageOf(error) }, 'activity not written')
-    }
+    // If this write fails, the next one has everything.
+    await this.#file.write(rows.encode(this.#own))
   }
 }
 

@@ -2,35 +2,32 @@
  * How the secrets that will end are used at this peer: those of tokens with an expiry, and previous ones in their grace period. The records
  * are kept in a file, because a weekly job does not call again between a restart and the end of its token.
  */
-import { join } from 'node:path'
+
 import { z } from 'zod'
-import { messageOf } from '../../../src/errors.ts'
-import { readIfExists, writeStateFile } from '../../../src/runtime/files.ts'
-import type { Log } from '../../../src/runtime/log.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
+import { StateFile, type StateFileParts } from '../../health/state-file.ts'
 import type { ClusterTime } from '../../reports/cluster-time.ts'
 import { type AgreedToken, removingHash } from '../../state/tables/tokens.ts'
 import type { Deadline } from './deadlines.ts'
 import { type TokenUse, tokenDeadline, tokenUse } from './token-deadline.ts'
 
-export interface TokenUsesParts {
+export interface TokenUsesParts extends StateFileParts {
   readonly tokens: () => ReadonlyMap<string, AgreedToken>
   readonly time: Pick<ClusterTime, 'nowMs'>
-  /** The folder in which the records are kept. */
-  readonly folder: string
-  readonly log: Log
 }
 
 const saveMs = 300_000
 
 export class TokenUses {
   readonly #parts: TokenUsesParts
+  readonly #file: StateFile
   /** There are at most two for each token. */
   readonly #uses = new Map<string, TokenUse>()
   #isChanged = false
 
   constructor(parts: TokenUsesParts) {
     this.#parts = parts
+    this.#file = new StateFile(parts, 'token-uses.json')
   }
 
   /** Its first run waits, because a peer that has just started may not know all tokens yet. */
@@ -73,27 +70,14 @@ export class TokenUses {
   }
 
   async read(): Promise<void> {
-    try {
-      const text = await readIfExists(this.#file)
-      for (const use of z.array(tokenUse).parse(JSON.parse(text ?? '[]'))) this.#uses.set(keyOf(use), use)
-    } catch (error) {
-      this.#parts.log.warn({ reason: messageOf(error) }, 'the uses of tokens cannot be read, so each counts as unused until its next call')
-    }
-  }
-
-  get #file(): string {
-    return join(this.#parts.folder, 'token-uses.json')
+    const warning = 'the uses of tokens cannot be read, so each counts as unused until its next call'
+    for (const use of (await this.#file.read(z.array(tokenUse), warning)) ?? []) this.#uses.set(keyOf(use), use)
   }
 
   async #write(): Promise<void> {
     if (!this.#isChanged) return
     this.#isChanged = false
-    try {
-      await writeStateFile(this.#file, JSON.stringify([...this.#uses.values()]))
-    } catch (error) {
-      this.#isChanged = true
-      this.#parts.log.debug({ reason: messageOf(error) }, 'uses of tokens not saved')
-    }
+    if (!(await this.#file.write([...this.#uses.values()]))) this.#isChanged = true
   }
 
   /** @returns `undefined` if that secret has no end */

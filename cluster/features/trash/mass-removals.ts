@@ -2,17 +2,14 @@
  * The mass removals that are problems at present. `removal-rates.ts` detects them on every peer. Peers keep them in a file and exchange them
  * in their reports, so a restart or a new leader changes nothing. Each peer ends one when its own trash and pins show that it is undone.
  */
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+
 import { z } from 'zod'
-import { messageOf } from '../../../src/errors.ts'
 import { requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
-import { writeStateFile } from '../../../src/runtime/files.ts'
-import type { Log } from '../../../src/runtime/log.ts'
 import { type Pause, Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { DetectedProblem } from '../../health/problem.ts'
+import { StateFile, type StateFileParts } from '../../health/state-file.ts'
 import { reportSection } from '../../reports/report-section.ts'
 import type { PinChange } from '../../state/draft.ts'
 import type { Pinset } from '../../state/pinset.ts'
@@ -20,14 +17,11 @@ import { pinOfRow, removedAt, type TrashChange, type TrashRow } from '../../stat
 import { authorsOfNew, type Burst, RemovalRates, type RemovalRatesParts, windowMs } from './removal-rates.ts'
 import { massRemovalProblem } from './removal-texts.ts'
 
-export interface MassRemovalsParts extends Pick<RemovalRatesParts, 'isTrashOff' | 'nowMs'> {
+export interface MassRemovalsParts extends StateFileParts, Pick<RemovalRatesParts, 'isTrashOff' | 'nowMs'> {
   readonly pinset: Pick<Pinset, 'onChange' | 'onTrashChange' | 'onReplaced' | 'trash' | 'get' | 'count'>
   /** A problem has begun or ended. */
   readonly onChange: () => void
-  /** The folder in which the mass removals are kept. */
-  readonly folder: string
   readonly clock: Clock
-  readonly log: Log
 }
 
 /** The report and the file have the same format. */
@@ -82,6 +76,7 @@ const batchMax = 100
 
 export class MassRemovals {
   readonly #parts: MassRemovalsParts
+  readonly #file: StateFile
   /** `undefined` if detection is switched off. */
   readonly #rates: RemovalRates | undefined
   readonly #wakeup = new Wakeup()
@@ -92,6 +87,7 @@ export class MassRemovals {
   /** @param settings.threshold requests in an hour; 0 for a share of the pins, -1 for no detection */
   constructor(parts: MassRemovalsParts, { threshold }: { readonly threshold: number }) {
     this.#parts = parts
+    this.#file = new StateFile(parts, 'mass-removals.json')
     const counted = { ...parts, pins: () => parts.pinset.count, onMass: (burst: Burst) => this.#raise(burst) }
     this.#rates = threshold < 0 ? undefined : new RemovalRates(counted, { threshold })
   }
@@ -272,31 +268,20 @@ export class MassRemovals {
     ).length
   }
 
-  get #file(): string {
-    return join(this.#parts.folder, 'mass-removals.json')
-  }
-
   async #read(): Promise<void> {
-    try {
-      this.#written = await readFile(this.#file, 'utf8')
-      this.#all = massRemovalRows.parse(JSON.parse(this.#written))
-      this.#recountIn(0, this.#all)
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        this.#parts.log.warn({ reason: messageOf(error) }, 'recent mass removals cannot be read')
-    }
+    const rows = await this.#file.read(massRemovalRows, 'recent mass removals cannot be read')
+    // A damaged file gives `null`, which differs from any list, so the next write replaces it.
+    if (rows !== undefined) this.#written = JSON.stringify(rows)
+    this.#all = rows ?? []
+    this.#recountIn(0, this.#all)
   }
 
   async #write(): Promise<void> {
     const text = JSON.stringify(this.reportSection)
     if (text === this.#written) return
     this.#written = text
-    try {
-      await writeStateFile(this.#file, text)
-    } catch (error) {
-      // The other members have the same list.
-      this.#parts.log.debug({ reason: messageOf(error) }, 'mass removals not saved')
-    }
+    // A failed write is not repeated, because the other members have the same list.
+    await this.#file.write(this.reportSection)
   }
 }
 

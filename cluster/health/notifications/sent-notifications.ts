@@ -2,12 +2,9 @@
  * The latest notification sent for each problem. Peers with a receiver exchange this list in their reports and persist it, so that nothing
  * is sent twice after a change of sender or a restart of the whole cluster. For each problem, the newest entry wins.
  */
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import { messageOf } from '../../../src/errors.ts'
-import { writeStateFile } from '../../../src/runtime/files.ts'
-import type { Log } from '../../../src/runtime/log.ts'
+
 import { type SentRows, sentRows } from '../../reports/report.ts'
+import { StateFile, type StateFileParts } from '../state-file.ts'
 
 /** The latest notification about a problem. */
 export interface SentNotification {
@@ -26,15 +23,12 @@ const entriesMax = 100
 const retentionMs = 6 * 3_600_000
 
 export class SentNotifications {
-  readonly #file: string
-  readonly #log: Log
+  readonly #file: StateFile
   #byProblem = new Map<string, SentNotification>()
   #isChanged = false
 
-  /** @param folder the store's folder */
-  constructor({ folder, log }: { readonly folder: string; readonly log: Log }) {
-    this.#file = join(folder, 'notices.json')
-    this.#log = log
+  constructor(parts: StateFileParts) {
+    this.#file = new StateFile(parts, 'notices.json')
   }
 
   get byProblem(): ReadonlyMap<string, SentNotification> {
@@ -67,24 +61,17 @@ export class SentNotifications {
   }
 
   async read(): Promise<void> {
-    try {
-      this.merge(sentRows.parse(JSON.parse(await readFile(this.#file, 'utf8'))))
-      this.#isChanged = false
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        this.#log.warn({ reason: messageOf(error) }, 'sent notifications cannot be read, so some may be repeated')
-    }
+    const rows = await this.#file.read(sentRows, 'sent notifications cannot be read, so some may be repeated')
+    if (!rows) return
+    this.merge(rows)
+    this.#isChanged = false
   }
 
   async write(): Promise<void> {
     if (!this.#isChanged) return
     this.#isChanged = false
-    try {
-      await writeStateFile(this.#file, JSON.stringify(this.rows))
-    } catch (error) {
-      // The other members have the same list.
-      this.#log.debug({ reason: messageOf(error) }, 'sent notifications not saved')
-    }
+    // A failed write is not repeated, because the other members have the same list.
+    await this.#file.write(this.rows)
   }
 
   #set(id: string, notification: SentNotification): void {
