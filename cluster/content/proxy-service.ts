@@ -4,12 +4,11 @@
  */
 import type { Duplex } from 'node:stream'
 import type { ContentApi } from '../../src/api/gateway.ts'
-import type { FailoverApi, HolderSearch, RelayedPort } from '../../src/api/proxy-failover.ts'
-import type { ReadPermit } from '../../src/api/read-permits.ts'
+import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
-import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
-import type { Cid, PeerId } from '../../src/types.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
+import type { PeerId } from '../../src/types.ts'
 import type { ReadPermits } from '../admission/read-permits.ts'
 import type { SwarmGuard } from '../admission/swarm-guard.ts'
 import type { Carrier } from '../net/carrier.ts'
@@ -31,9 +30,9 @@ export interface OtherMember {
   readonly freeBytes: number
 }
 
-export interface ProxyServiceParts
-  extends Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'isDiskHung' | 'isKuboSearching' | 'checkDisk' | 'readBarrier'>,
-    Pick<ContentApi, 'locate'> {
+export interface ProxyServiceParts extends Pick<ContentApi, 'locate'> {
+  /** These calls are about this member alone, and are passed on as they are. */
+  readonly ownKubo: Pick<FailoverApi, 'isKuboSuspected' | 'checkKubo' | 'isDiskHung' | 'isKuboSearching' | 'checkDisk' | 'readBarrier'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   readonly rpc: Pick<Rpc, 'isConnected' | 'onConnection'>
   /** The other members that are alive. */
@@ -46,96 +45,49 @@ export interface ProxyServiceParts
   readonly clock: Pick<Clock, 'sleep'>
 }
 
-export class ProxyService implements FailoverApi {
-  readonly #parts: ProxyServiceParts
-
-  constructor(parts: ProxyServiceParts) {
-    this.#parts = parts
+export function proxyService(parts: ProxyServiceParts): FailoverApi {
+  const { carrier, others, guard, holders, locate, isOwnKuboHashing, reads } = parts
+  return {
+    ...parts.ownKubo,
+    async membersForRead(cid, { signal }) {
+      using limit = new AbortScope([signal], { ms: locateMs })
+      const location = cid && (await locate(cid, { isPinnedOnly: false, signal: limit.signal }).catch(() => undefined))
+      const having = location?.kind === 'found' ? location.holders.map(({ peer }) => peer) : []
+      const working = others().flatMap(({ id, isKuboUp }) => (isKuboUp ? id : []))
+      return [...new Set([...having.filter(id => working.includes(id)), ...working])]
+    },
+    hasCopies: async paths => reads !== undefined && isOwnKuboHashing() && (await reads.hasCopies(paths)),
+    holdersForRead: async (paths, options) => (reads ? holders.of(paths, options) : []),
+    admitRead: async (paths, options) => reads?.admit(paths, options),
+    membersForUpload() {
+      const able = others().filter(({ canTakeCopy }) => canTakeCopy)
+      return able.sort((a, b) => b.freeBytes - a.freeBytes).map(({ id }) => id)
+    },
+    async connect(member, { isUpload, port = 'proxy', ...options }) {
+      if (isUpload) await guard.requireSubstitute(member, options)
+      using limit = new AbortScope([options.signal], { ms: isUpload ? null : openMs })
+      return endedWith(member, await carrier.open(member, services[port], limit), parts)
+    },
+    serve: (accept, { port = 'proxy' } = {}) =>
+      carrier.serve(services[port], (stream, { from }) => {
+        // Even a read would ask the public network for a private CID, and wait in vain.
+        if (guard.refusal) throw guard.refusal
+        accept(endedWith(from, stream, parts))
+      })
   }
+}
 
-  isKuboSuspected(): boolean {
-    return this.#parts.isKuboSuspected()
+/** Breaks the stream if its member is lost. The connection to a frozen process stays open, and a call may be silent for any time. */
+function endedWith(peer: PeerId, stream: Duplex, { rpc, clock }: ProxyServiceParts): Duplex {
+  const closed = new AbortController()
+  const breakIfLost = () => {
+    if (!rpc.isConnected(peer)) stream.destroy(new ClusterError({ code: 'peer_unreachable', peer }, `peer ${peer} has stopped answering`))
   }
-
-  checkKubo(): void {
-    this.#parts.checkKubo()
-  }
-
-  isDiskHung(): boolean {
-    return this.#parts.isDiskHung()
-  }
-
-  isKuboSearching(): boolean {
-    return this.#parts.isKuboSearching()
-  }
-
-  checkDisk(): void {
-    this.#parts.checkDisk()
-  }
-
-  readBarrier(options: Abortable): Promise<unknown> {
-    return this.#parts.readBarrier(options)
-  }
-
-  async membersForRead(cid: Cid | undefined, { signal }: Abortable): Promise<readonly PeerId[]> {
-    const { locate, others } = this.#parts
-    using limit = new AbortScope([signal], { ms: locateMs })
-    const location = cid && (await locate(cid, { isPinnedOnly: false, signal: limit.signal }).catch(() => undefined))
-    const holders = location?.kind === 'found' ? location.holders.map(({ peer }) => peer) : []
-    const working = others().flatMap(({ id, isKuboUp }) => (isKuboUp ? id : []))
-    return [...new Set([...holders.filter(id => working.includes(id)), ...working])]
-  }
-
-  async hasCopies(paths: readonly string[]): Promise<boolean> {
-    const { reads, isOwnKuboHashing } = this.#parts
-    return reads !== undefined && isOwnKuboHashing() && (await reads.hasCopies(paths))
-  }
-
-  async holdersForRead(paths: readonly string[], options: HolderSearch): Promise<readonly PeerId[]> {
-    return this.#parts.reads ? this.#parts.holders.of(paths, options) : []
-  }
-
-  async admitRead(paths: readonly string[], options?: { readonly canBeOffline?: boolean }): Promise<ReadPermit | undefined> {
-    return this.#parts.reads?.admit(paths, options)
-  }
-
-  membersForUpload(): readonly PeerId[] {
-    const able = this.#parts.others().filter(({ canTakeCopy }) => canTakeCopy)
-    return able.sort((a, b) => b.freeBytes - a.freeBytes).map(({ id }) => id)
-  }
-
-  async connect(
-    member: PeerId,
-    { isUpload, port = 'proxy', ...options }: { readonly isUpload?: boolean } & RelayedPort & Abortable
-  ): Promise<Duplex> {
-    const { guard, carrier } = this.#parts
-    if (isUpload) await guard.requireSubstitute(member, options)
-    using limit = new AbortScope([options.signal], { ms: isUpload ? null : openMs })
-    return this.#endedWith(member, await carrier.open(member, services[port], limit))
-  }
-
-  serve(accept: (connection: Duplex) => void, { port = 'proxy' }: RelayedPort = {}): Disposable {
-    const { carrier, guard } = this.#parts
-    return carrier.serve(services[port], (stream, { from }) => {
-      // Even a read would ask the public network for a private CID, and wait in vain.
-      if (guard.refusal) throw guard.refusal
-      accept(this.#endedWith(from, stream))
-    })
-  }
-
-  /** Breaks the stream if its member is lost. The connection to a frozen process stays open, and a call may be silent for any time. */
-  #endedWith(peer: PeerId, stream: Duplex): Duplex {
-    const { rpc, clock } = this.#parts
-    const closed = new AbortController()
-    const breakIfLost = () => {
-      if (!rpc.isConnected(peer)) stream.destroy(new ClusterError({ code: 'peer_unreachable', peer }, `peer ${peer} has stopped answering`))
-    }
-    const subscription = rpc.onConnection((changed, isUp) => {
-      if (changed === peer && !isUp) clock.sleep(lostMs, { signal: closed.signal }).then(breakIfLost, () => {})
-    })
-    return stream.once('close', () => {
-      subscription[Symbol.dispose]()
-      closed.abort()
-    })
-  }
+  const subscription = rpc.onConnection((changed, isUp) => {
+    if (changed === peer && !isUp) clock.sleep(lostMs, { signal: closed.signal }).then(breakIfLost, () => {})
+  })
+  return stream.once('close', () => {
+    subscription[Symbol.dispose]()
+    closed.abort()
+  })
 }

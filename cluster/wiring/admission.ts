@@ -11,18 +11,9 @@ import { Leases } from '../space/leases.ts'
 import { UploadedContent } from '../space/uploaded-content.ts'
 import type { LowerLayers } from './lower-layers.ts'
 
-export interface AdmissionParts {
-  readonly gate: Admission
-  readonly swarm: SwarmGuard
-  readonly fragments: Fragments
-  readonly uploads: UploadPermits
-  readonly reads: ReadPermits
-  readonly grace: GracePeriods
-  readonly leases: Leases
-  readonly uploaded: UploadedContent
-}
+export type AdmissionParts = ReturnType<typeof buildAdmission>
 
-export function buildAdmission(lower: LowerLayers, swarm: SwarmGuard): AdmissionParts {
+export function buildAdmission(lower: LowerLayers, swarm: SwarmGuard) {
   const { self, store, pinset, ipfs, clock, log, tasks, features, later } = lower
   const { kubo, tracker, informer, records, isRecorded } = ipfs
   const isAwaited = async (root: Cid): Promise<boolean> =>
@@ -40,6 +31,6 @@ export function buildAdmission(lower: LowerLayers, swarm: SwarmGuard): Admission
   const uploads = new UploadPermits({ admission: gate, swarm, space, disk: ipfs.disk, tracker, otherMembers, clock })
   const reported = () => informer.reportSection
   const reads = new ReadPermits({ space, reported, records, blocks: kubo.blocks, supplier: tracker.supplier, tasks, clock, log })
-  const uploaded = new UploadedContent({ store, pinset, kubo: ipfs.kuboOfProxy, reads, tasks, clock })
+  const uploaded: UploadedContent = new UploadedContent({ store, pinset, kubo: ipfs.kuboOfProxy, reads, tasks, clock })
   return { gate, swarm, fragments, reads, uploads, grace, leases, uploaded }
 }

@@ -1,5 +1,6 @@
 /** Builds what carries content between members: batches of blocks, and the calls that one IPFS proxy hands to another. */
 
+import type { FailoverApi } from '../../src/api/proxy-failover.ts'
 import { recycle } from '../../src/runtime/chunks.ts'
 import type { Cid } from '../../src/types.ts'
 import { BlockCache } from '../content/block-cache.ts'
@@ -7,7 +8,7 @@ import { BlockTransfer } from '../content/block-transfer.ts'
 import { DamageReports } from '../content/damage-reports.ts'
 import { FailedReads } from '../content/failed-reads.ts'
 import { KuboBlocks } from '../content/kubo-blocks.ts'
-import { type OtherMember, ProxyService, type ProxyServiceParts } from '../content/proxy-service.ts'
+import { type OtherMember, type ProxyServiceParts, proxyService } from '../content/proxy-service.ts'
 import { ReadHolders } from '../content/read-holders.ts'
 import type { MemberBlocks } from '../tracker/prefetch/stream.ts'
 import { BlockRepairer } from '../tracker/scrub/block-repairer.ts'
@@ -20,7 +21,7 @@ export type ContentParts = ReturnType<typeof buildContent>
 export function buildContent(lower: LowerLayers, peers: PeersParts, admission: AdmissionParts) {
   const { roster } = peers
   const { gate, swarm: guard } = admission
-  const { self, pinset, network, agreed, ipfs, clock, opened, tasks } = lower
+  const { self, network, agreed, ipfs, clock, opened } = lower
   const { batches, replacer } = ipfs.kubo
   const { isDenied } = gate
   const seemsWhole = async (root: Cid): Promise<boolean> => {
@@ -28,41 +29,33 @@ export function buildContent(lower: LowerLayers, peers: PeersParts, admission: A
     return record?.isPinned === true && !record.isDamaged && record.version > 0
   }
   const reports = new DamageReports({
-    rpc: network,
+    ...lower,
     seemsWhole,
     isIntact: (block, options) => replacer.isIntact(block, options),
     check: async cid => (await ipfs.tracker.recover({ cid })) > 0 || (await ipfs.records.get(cid))?.isDamaged === true,
-    checks: ipfs.tracker.checks,
-    tasks,
-    clock
+    checks: ipfs.tracker.checks
   })
   reports.start()
   const cache = opened.use(new BlockCache(clock))
   const kubos = new KuboBlocks({
-    self,
+    ...lower,
     cache,
     kubo: batches,
     bitswap: ipfs.kubo.bitswap,
     tracker: ipfs.tracker,
-    requireState: agreed.requireState,
     replacer,
     guard,
-    carrier: network.carrier,
-    tasks,
-    clock
+    carrier: network.carrier
   })
   opened.use(kubos.start())
   const blocks = new BlockTransfer({
-    self,
+    ...lower,
     kubos,
-    pinset,
     members: () => roster.peers,
     isKuboUp: roster.isKuboUp,
-    requireState: agreed.requireState,
     isCutOff: agreed.isCutOff,
     isDenied,
-    reportDamage: (peer, suspected) => reports.send(peer, suspected),
-    clock
+    reportDamage: (peer, suspected) => reports.send(peer, suspected)
   })
   const memberBlocks: MemberBlocks = {
     readBlocks: (wanted, options) => blocks.read(wanted, { ...options, onlyOthers: true }),
@@ -79,15 +72,13 @@ export function buildContent(lower: LowerLayers, peers: PeersParts, admission: A
   }
   const repairer = new BlockRepairer({ kubo: ipfs.kubo, members: () => memberBlocks, isDenied, clock })
   const failedReads = new FailedReads({
-    rpc: network,
+    ...lower,
     kubo: ipfs.kubo,
     seemsWhole,
     isIntact: (block, options) => replacer.isIntact(block, options),
     reportDamage: block => reports.send(self, [block]),
     replace: (cid, { signal }) => repairer.replaceStored({ cid, mode: 'direct' }, { signal, onProgress() {} }),
-    checks: ipfs.tracker.checks,
-    tasks,
-    clock
+    checks: ipfs.tracker.checks
   })
   failedReads.start()
   return { blocks, kubos, cache, memberBlocks, failedReads, failover: buildProxyService(lower, peers, admission) }
@@ -97,7 +88,7 @@ function buildProxyService(
   { self, settings, pinset, network, monitor, agreed, ipfs, clock, features }: LowerLayers,
   { roster, distances }: PeersParts,
   { gate, swarm: guard, reads }: AdmissionParts
-): ProxyService {
+): FailoverApi {
   const others = (): readonly OtherMember[] =>
     roster.peers.flatMap(({ id, isAlive, unavailable }) => {
       const report = monitor.of(id)?.report
@@ -108,7 +99,7 @@ function buildProxyService(
   const { hashesOnRead } = ipfs
   const { denylist } = ipfs.kubo
   const holders = new ReadHolders({ self, pinset, locate, isDenied: gate.isDenied, reads, denylist, hashesOnRead, distances }, settings)
-  return new ProxyService({
+  return proxyService({
     carrier: network.carrier,
     rpc: network,
     others,
@@ -117,12 +108,14 @@ function buildProxyService(
     holders,
     isOwnKuboHashing: () => hashesOnRead(self),
     reads: settings.proxyKubo === null ? reads : undefined,
-    isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
-    isDiskHung: () => ipfs.proxyKubo === undefined && ipfs.tracker.isKuboDiskHung,
-    isKuboSearching: () => ipfs.proxyKubo === undefined && ipfs.kubo.pinLock.isHeldBySearch,
-    checkDisk: () => ipfs.tracker.checkDisk(clock.monotonicMs()),
-    checkKubo: () => ipfs.tracker.checkKubo(),
-    readBarrier: options => agreed.consensus.readBarrier(options),
+    ownKubo: {
+      isKuboSuspected: () => (ipfs.proxyKubo?.error ?? ipfs.tracker.kuboError) !== '',
+      isDiskHung: () => ipfs.proxyKubo === undefined && ipfs.tracker.isKuboDiskHung,
+      isKuboSearching: () => ipfs.proxyKubo === undefined && ipfs.kubo.pinLock.isHeldBySearch,
+      checkDisk: () => ipfs.tracker.checkDisk(clock.monotonicMs()),
+      checkKubo: () => ipfs.tracker.checkKubo(),
+      readBarrier: options => agreed.consensus.readBarrier(options)
+    },
     clock
   })
 }

@@ -1,4 +1,5 @@
 /** Builds the core of a peer, from the store upwards. The core keeps pins replicated, and reaches features only through `hooks.ts`. */
+
 import { isFault, messageOf } from '../../src/errors.ts'
 import { logFailures, Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -23,6 +24,7 @@ import { buildHealth } from './health.ts'
 import type { FeatureParts, LaterParts } from './later.ts'
 import { Later } from './later.ts'
 import { liveSettings } from './live-settings.ts'
+import type { LowerLayers } from './lower-layers.ts'
 import { openNetwork } from './network.ts'
 import { buildPeers } from './peers.ts'
 import { buildPins, buildRepair } from './pins.ts'
@@ -60,17 +62,20 @@ export async function buildCore(
   const emit: EmitEvent = (...event) => events.emit(...event)
   const tasks = opened.use(new Tasks(taskFailureHandler(settings.name, { log, emit })))
   const monitor = new Monitor({ clock })
-  const foundation = { ...basis, settings, store, storeCheck, state, pinset, network, monitor, tasks, emit, later, features }
+  const foundation = { ...basis, settings, store, storeCheck, state, pinset, network, rpc: network, monitor, tasks, emit, later, features }
 
   const ipfs = buildTracker(foundation, kubo)
   const agreed = buildConsensus(foundation, { onFatal: error => storeCheck.noteError(error) || onFatal(error) })
-  const lower = { ...foundation, agreed, ipfs }
+  const { consensus, requireState, isLeader } = agreed
+  const readBarrier: LowerLayers['readBarrier'] = options => consensus.readBarrier(options)
+  const lower: LowerLayers = { ...foundation, consensus, requireState, isLeader, readBarrier, agreed, ipfs }
 
   const kubos = connectKubos(foundation, { ipfs, members: agreed.members })
   const { neighbours, swarmGuard } = kubos
   const admission = buildAdmission(lower, swarmGuard)
   const peers = buildPeers(lower, { neighbours, swarmGuard, onLeft, onRejoined, isFolderEmpty: knownCluster === undefined })
-  const { pins, relocator, owners, changes, replication, transfer } = buildPins(lower, peers)
+  const pinParts = buildPins(lower, peers)
+  const { pins, relocator, owners } = pinParts
   const copies = buildCopies(lower, peers, pins, admission)
   const content = buildContent(lower, peers, admission)
   const pipelines = buildPipelines(lower, { peers, pins, content, admission })
@@ -82,12 +87,12 @@ export async function buildCore(
   networkCheck.start()
   const arrived = () => ipfs.tracker.arrived
   const activity = new Activity({ rpc: network, members: agreed.members, pinset, arrived, folder: settings.dataFolder, clock, log })
-  const rows = new RowWriter({ consensus: agreed.consensus, requireState: agreed.requireState, capabilities: peers.capabilities, pinset })
+  const rows = new RowWriter({ ...lower, capabilities: peers.capabilities })
   const lists = new ListLimiter({ clock, log })
   later.set({
     admission,
     time: peers.time,
-    consensus: agreed.consensus,
+    consensus,
     invitations: peers.invitations,
     replacement: peers.replacement,
     rejoin: peers.rejoin,
@@ -107,15 +112,11 @@ export async function buildCore(
   })
   return {
     ...lower,
+    ...pinParts,
     entrance,
     kubos,
     admission,
     peers,
-    pins,
-    owners,
-    changes,
-    replication,
-    transfer,
     copies,
     readiness,
     content,

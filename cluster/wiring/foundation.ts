@@ -16,6 +16,8 @@ export interface Foundation extends Basis {
   readonly state: KeySpaces
   readonly pinset: Pinset
   readonly network: PeerNetwork
+  /** The network again, under the name that the parts have for it. */
+  readonly rpc: PeerNetwork
   readonly monitor: Monitor
   readonly tasks: Tasks
   readonly emit: EmitEvent

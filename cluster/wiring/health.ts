@@ -47,23 +47,8 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
         .map(({ id, name }) => ({ id, name: name || id, isConnected: network.isConnected(id), report: monitor.of(id)?.report }))
   }
   const scheduleReport = () => reporter.schedule()
-  const writeWatch: WriteWatch = new WriteWatch({
-    store: lower.store,
-    consensus,
-    isDiskFull: () => disk.isFull,
-    onChange: () => reporter.sendNow(),
-    clock,
-    log
-  })
-  const arrivals = new Arrivals({
-    rpc: network,
-    pinset,
-    store: lower.store,
-    others: membership.others,
-    readBarrier: options => consensus.readBarrier(options),
-    onCheckpoint: scheduleReport,
-    clock
-  })
+  const writeWatch: WriteWatch = new WriteWatch({ ...lower, isDiskFull: () => disk.isFull, onChange: () => reporter.sendNow() })
+  const arrivals = new Arrivals({ ...lower, others: membership.others, onCheckpoint: scheduleReport })
   const copiesReportOf = (peer: PeerId): CopiesReport | undefined => {
     if (peer !== self) return monitor.of(peer)?.report
     return { recordsAgeMs: tracker.recordsAgeMs, counts: tracker.counts(), lost: lost.reportSection, applied: status().applied }
@@ -80,9 +65,8 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
     }
   }
   const shortPins = new ShortageCounter({
-    rpc: network,
+    ...lower,
     leader: () => status().leader,
-    pinset,
     view,
     ...holders,
     spreadOver: () => settings.placement.spreadOver,
@@ -97,8 +81,7 @@ export function buildHealth(lower: LowerLayers, sources: ReportSources & { notif
       const last = leader === null || leader === self || !network.isConnected(leader) ? undefined : monitor.of(leader)
       const reported = last?.report.shortage
       return last && reported ? { ...reported, ageMs: Math.round(reported.ageMs + last.ageMs) } : reported
-    },
-    clock
+    }
   })
   const episodes: Episodes = new Episodes({ ...membership, detect: () => problems(observed()), clock })
   episodes.subscribe(emitAlerts({ isLeader, emit, clock }))

@@ -86,16 +86,13 @@ export function buildPeers(
   const duties = new MachineDuties({ consensus, pinset, time, emit, requireState })
   const isSecretEnough = () => lower.features.parts.hooks.policy().admission === 'secret'
   const invitations = new Invitations({
-    self,
-    consensus,
-    pinset,
+    ...lower,
     nowMs,
     time,
     isAlive: peer => roster.isAlive(peer),
     // One member that requires invitations is enough, whichever peer leads. Their reports lag behind a setting for the cluster.
     isInvitationNeeded: () => !isSecretEnough() && (settings.invitesOnly || members().some(peer => monitor.of(peer)?.report.invitesOnly)),
-    isSecretEnough,
-    requireState
+    isSecretEnough
   })
   const lastCopies = (peer: PeerId, options: LastCopiesOptions) => {
     const gone = roster.leaving
@@ -112,21 +109,15 @@ export function buildPeers(
     return lastCopiesOf(peer, parts, options)
   }
   const removal = new PeerRemoval({
-    self,
-    consensus,
+    ...lower,
     relocator: { relocate: (cids, options) => later.parts.relocator.relocate(cids, options) },
-    storeCheck: lower.storeCheck,
-    pinset,
     lastCopies,
     giveUpCopiesOf: (peer, options) => later.parts.giveUpCopiesOf(peer, options),
     isConnected,
     onLeavingChange: () => later.parts.reporter.schedule(),
     exclude: (peer, options) => invitations.exclude(peer, options),
-    requireState,
-    emit,
     onLeft,
-    saveLeaveTime: () => removalTime.left(),
-    clock
+    saveLeaveTime: () => removalTime.left()
   })
   const candidates = () => roster.candidates
   const rejoin = new Rejoin({ network, consensus, onRejoined, clock, log })
@@ -134,7 +125,6 @@ export function buildPeers(
     {
       ...lower,
       me: agreed.me,
-      consensus,
       relocator: { agree: (moves, options) => later.parts.relocator.agree(moves, options) },
       duties,
       candidates,
@@ -149,14 +139,12 @@ export function buildPeers(
     { isFolderEmpty }
   )
   const votes = new Votes({
-    consensus,
+    ...lower,
     candidates,
     awayMs: peer => absences.of(peer),
     dutyOf: peer => duties.of(peer),
     hasReported: peer => (monitor.of(peer) ?? storedTags.of(peer)) !== undefined,
-    isEnabled: () => settings.demotesSilentVoters,
-    emit,
-    log
+    isEnabled: () => settings.demotesSilentVoters
   })
   let services: PeerServices = {}
   const peers = new Peers({

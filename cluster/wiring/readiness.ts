@@ -14,8 +14,7 @@ export function buildReadiness(
   { view }: CopiesParts,
   areChangesStalled: () => boolean
 ): { readonly refill: Refill; readonly probe: ReadinessProbe } {
-  const { self, clock, pinset, monitor, later } = lower
-  const { consensus } = lower.agreed
+  const { self, pinset, monitor, later } = lower
   const { tracker, verifier } = lower.ipfs
   /** The pins that a successor could not take get their holders from the leader. */
   const hasMisplacedPins = (): boolean => {
@@ -24,7 +23,6 @@ export function buildReadiness(
   }
   const refill = new Refill({
     ...lower,
-    consensus,
     tracker,
     verifier,
     view,
@@ -33,8 +31,7 @@ export function buildReadiness(
     onChange: () => later.parts.reporter.schedule()
   })
   const probe = new ReadinessProbe({
-    self,
-    consensus,
+    ...lower,
     // A member with a hung disk is not ready, although it falls behind only with the next change.
     members: () =>
       candidates().map(member => (cannotWrite(monitor.of(member.id)?.report.writes) ? { ...member, isStalled: true } : member)),
@@ -42,8 +39,7 @@ export function buildReadiness(
     isReplacing: () => replacement.isPending,
     lossCheck: tracker.lossCheck,
     isRefilling: peer => (peer === self ? refill.isActive : monitor.of(peer) && refillSection.of(monitor.of(peer)?.report) === true),
-    awayMs: peer => absences.of(peer),
-    clock
+    awayMs: peer => absences.of(peer)
   })
   return { refill, probe }
 }

@@ -35,7 +35,7 @@ import type { Foundation } from './foundation.ts'
 export type IpfsParts = ReturnType<typeof buildTracker>
 
 export function buildTracker(foundation: Foundation, kubo: Kubo) {
-  const { self, clock, log, settings, opened, store, storeCheck, network, pinset, monitor, tasks, emit, later, features } = foundation
+  const { self, clock, log, settings, opened, store, network, pinset, monitor, tasks, emit, later, features } = foundation
   const onChange = () => later.parts.reporter.schedule()
   const readBarrier = (options: Abortable) => later.parts.consensus.readBarrier(options)
   const isDenied = (cid: Cid) => later.parts.admission.gate.isDenied(cid)
@@ -58,15 +58,13 @@ export function buildTracker(foundation: Foundation, kubo: Kubo) {
     }
   })
   const desired: DesiredPins = new DesiredPins({
+    ...foundation,
     links,
     oldVersions,
     isHolder: pin => holds(self, pin),
     ownerOf: pin => later.parts.owners.latestPrefixOf(pin),
     hasArrived: pin => later.parts.arrivals.of(pin) === 'arrived',
     confirm: (peer, pin, options) => verifier.confirm(peer, pin, options),
-    pinset,
-    storeCheck,
-    clock,
     fenceAbandoned: options => later.parts.consensus.fenceAbandoned(options),
     readBarrier,
     kuboId: () => informer.identity.id,

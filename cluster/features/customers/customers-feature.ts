@@ -40,15 +40,12 @@ export function buildCustomers(
   const tokens = new Tokens({ self, consensus, pinset, quotas, rpc: network, clock, nowMs, time, requireState, emit })
   const pinsUnder = async (prefix: string) => (await usage.of(prefix)).pins
   const removal: CustomerRemovalParts = {
+    ...core,
     tokens,
-    consensus,
-    pinset,
-    owners,
     changePins: (...call) => changes.change(...call),
     removeNames: (...call) => names.removeUnder(...call),
     // Its times select rows of the trash, which are stamped with this one.
-    nowMs: time.latestMs,
-    emit
+    nowMs: time.latestMs
   }
   return {
     api: {

@@ -6,19 +6,16 @@ import type { Feature } from '../../wiring/feature.ts'
 import { ChangeRecorder } from './change-recorder.ts'
 import { Feed } from './feed.ts'
 
-export function buildFeed({ self, clock, opened, network, pinset, agreed, ipfs, peers, copies, health, events }: Core): Feature<FeedApi> {
+export function buildFeed(core: Core): Feature<FeedApi> {
+  const { clock, opened, network, agreed, ipfs, peers, copies, health } = core
   const recorder = opened.use(
     new ChangeRecorder({ rpc: network, tracker: ipfs.tracker, wantedPin: cid => ipfs.desired.wantedPin(cid), clock })
   )
   const feed = opened.use(
     new Feed({
-      self,
-      pinset,
+      ...core,
       view: copies.view,
-      clock,
       members: () => peers.roster.peers,
-      requireState: agreed.requireState,
-      events,
       overview: health.overview,
       clusterId: () => agreed.consensus.status().clusterId
     })

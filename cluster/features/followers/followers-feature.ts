@@ -32,7 +32,7 @@ export function buildFollowers(
   core: Core,
   { ipns: { records }, restoredLists }: { readonly ipns: IpnsFeature } & Pick<PublisherParts, 'restoredLists'>
 ): FollowersFeature {
-  const { self, clock, log, settings, store, network, pinset, monitor, agreed, ipfs, peers, emit } = core
+  const { self, clock, log, settings, network, pinset, monitor, agreed, ipfs, peers, emit } = core
   const { consensus, members, isLeader, requireState } = agreed
   const { kubo, informer } = ipfs
   const pace = { ...defaults, ...settings.publishing }
@@ -42,10 +42,8 @@ export function buildFollowers(
   const followers = new Followers({ nowMs: () => clock.wallMs(), settleMs: Math.min(settleMs, pace.roundMs / 2) })
   const catalogue = new Catalogue({ pinset, followers, block, nowMs, monotonicMs, log })
   const pinner = new ListPinner({
-    store,
+    ...core,
     kubo,
-    clock,
-    log,
     lists: () =>
       [...pinset.table(publicationTable).values()].flatMap(({ name, list }) => (list === null ? [] : [[list.root, name] as const]))
   })

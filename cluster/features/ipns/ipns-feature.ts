@@ -11,18 +11,15 @@ export interface IpnsFeature extends Feature {
 
 const defaults = { putMs: 4 * 3_600_000 }
 
-export function buildIpns({ self, clock, log, settings, network, tasks, agreed, ipfs, peers }: Core): IpnsFeature {
+export function buildIpns(core: Core): IpnsFeature {
+  const { self, settings, agreed, ipfs, peers } = core
   const { kubo } = ipfs
   const records = new RecordKeeper(
     {
-      rpc: network,
+      ...core,
       blocks: kubo.blocks,
       kubo: kubo.names,
-      isLeader: agreed.isLeader,
       nowMs: peers.time.latestMs,
-      tasks,
-      clock,
-      log,
       peers: () => agreed.members().filter(peers.roster.isKuboUp),
       isCurrent: () => agreed.consensus.status().isAvailable
     },

@@ -126,18 +126,14 @@ function directoryOf({ pinset, agreed }: Core, ownNames: OwnNames): NamesFeature
 }
 
 function buildNameCalls(core: Core, { ipns, denials, trash: { trash } }: Needs, paths: PathHook): Names {
-  const { clock, settings, network, pinset, pins, owners, agreed, ipfs, peers, copies, emit } = core
+  const { settings, network, pinset, agreed, ipfs, peers, copies } = core
   const { lookup } = ipns.records
   const memberKubos = { rpc: network, kubo: ipfs.kubo, members: () => peers.roster.peers }
   return new Names(
     {
-      pinset,
-      pins,
+      ...core,
       denials,
       removed: new RemovedNames({ pinset, rows: core.rows, trash, nowMs: peers.nowMs }),
-      owners,
-      clock,
-      emit,
       requireWritable: ({ signal }) => agreed.requireFresh({ consistency: 'linearizable', signal }),
       wait: copies.wait,
       resolve: (path, options) => resolvePath(paths, path, options),
@@ -151,11 +147,11 @@ function buildNameCalls(core: Core, { ipns, denials, trash: { trash } }: Needs, 
   )
 }
 
-function buildTrackedNames({ clock, tasks, pinset, agreed, ipfs, copies, health }: Core, names: Names): TrackedNames {
+function buildTrackedNames(core: Core, names: Names): TrackedNames {
+  const { pinset, ipfs, copies, health } = core
   return new TrackedNames({
+    ...core,
     kubo: ipfs.kubo,
-    tasks,
-    clock,
     names: () => pinset.table(nameTable),
     addVersion: (label, cid, options) => names.setName(label, cid, { ...options, mustExist: true }),
     async measure(cid, options) {
@@ -163,7 +159,6 @@ function buildTrackedNames({ clock, tasks, pinset, agreed, ipfs, copies, health 
       if (pin === undefined) throw new ClusterError({ code: 'not_pinned', cid }, `${cid} was unpinned before it became a version`)
       return (await copies.measure([pin], options))[0] ?? null
     },
-    isLeader: agreed.isLeader,
     onChange: () => health.reporter.schedule()
   })
 }

@@ -1,7 +1,6 @@
 /** Takedown: deny rules, which keep content from being pinned or served, and the workers that remove it from this Kubo. */
 import { join } from 'node:path'
 import type { TakedownApi } from '../../../src/api/takedown.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import type { DenialHook } from '../../pins/pin-hooks.ts'
 import type { Core } from '../../wiring/core.ts'
 import type { Feature } from '../../wiring/feature.ts'
@@ -28,14 +27,11 @@ interface Needs {
 }
 
 export function buildTakedown(core: Core, { blockIndex: { index, search }, trash: { trash, delayMs } }: Needs): TakedownFeature {
-  const { self, clock, settings, store, pinset, network: rpc, pins, changes, owners, copies, health, emit, tasks, log } = core
-  const { consensus, requireState } = core.agreed
+  const { settings, pinset, copies, health, emit } = core
   const { kubo, records, tracker, oldVersions, isRecorded } = core.ipfs
   const { nowMs, roster } = core.peers
   const remainders = new Remainders({
-    self,
-    pinset,
-    pins,
+    ...core,
     tracker,
     isRecorded,
     delayMs,
@@ -46,36 +42,25 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
   const members = () => roster.peers
   const blocks = kubo.localBlocks
   const sharing: ListSharing = new ListSharing({
-    rpc,
-    store,
-    pinset,
+    ...core,
     blocks,
     members,
-    tasks,
-    clock,
-    log,
     isReceiving: () => core.pipelines.receiver.isBusy,
     onList: (rule, cids) => takedown.onList(rule, cids)
   })
   const takedown = new Takedown({
-    pins,
-    changes,
+    ...core,
     trash,
     denials,
     remainders,
-    pinset,
-    store,
     kubo,
     records,
     tracker,
-    emit,
-    clock,
     index,
     blocks,
     pinLock: kubo.pinLock,
     share: (rule, cids) => sharing.add(rule, cids),
     saved: new SavedBlock(kubo.blocks, join(settings.dataFolder, 'removed-block')),
-    readBarrier: (options: Abortable) => consensus.readBarrier(options),
     keepAwaited: options => copies.collection.keepAwaited(options),
     onFound: root => oldVersions.markDenied(root),
     onChange: () => health.reporter.schedule()
@@ -85,20 +70,7 @@ export function buildTakedown(core: Core, { blockIndex: { index, search }, trash
   const watchPins = () => takedown.watchPins()
   const fragmentRemover = new FragmentRemover({ name: settings.name, fragments, leftovers, blocks, tracker, watchPins, emit })
   const holdMs = () => Math.round(delayMs())
-  const rules = new Rules({
-    rpc,
-    consensus,
-    pinset,
-    members,
-    search,
-    owners,
-    purger,
-    sharing,
-    requireState,
-    holdMs,
-    nowMs,
-    emit
-  })
+  const rules = new Rules({ ...core, members, search, purger, sharing, holdMs, nowMs })
   return {
     rules,
     api: {

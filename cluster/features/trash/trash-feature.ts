@@ -22,27 +22,15 @@ export interface TrashFeature extends Feature<TrashApi> {
 }
 
 export function buildTrash(core: Core): TrashFeature {
-  const { clock, settings, pinset, pins, changes, owners, lists, emit } = core
-  const { consensus, isLeader, requireState, requireFresh } = core.agreed
+  const { clock, settings, pinset, owners, lists, emit } = core
+  const { isLeader, requireFresh } = core.agreed
   const { agreedTimeMs, nowMs, time } = core.peers
   const removals = new Removals({ pinset, nowMs: time.latestMs, delayMs: () => longestDelayMs(core) })
   const events = new RemovalEvents({ pinset, isLeader, emit, clock })
   const massRemovals = buildMassRemovals(core)
   const restored = buildRestoredContent(core)
   const trash = new Trash(
-    {
-      consensus,
-      pinset,
-      pins,
-      changes,
-      owners,
-      contentOf: (some, options) => restored.of(some, options),
-      isLeader,
-      agreedTimeMs,
-      nowMs,
-      requireState,
-      emit
-    },
+    { ...core, contentOf: (some, options) => restored.of(some, options), agreedTimeMs, nowMs },
     { intervalMs: settings.expiryIntervalMs }
   )
   return {
@@ -82,16 +70,15 @@ function longestDelayMs({ settings, agreed, monitor, features }: Core): number {
   return features.parts.hooks.policy().unpinDelayMs ?? Math.max(settings.unpinDelayMs, ...delays)
 }
 
-function buildRestoredContent({ network, pinset, agreed, admission, ipfs: { kubo, tracker, isRecorded } }: Core): RestoredContent {
+function buildRestoredContent(core: Core): RestoredContent {
+  const { network, agreed, admission, ipfs } = core
   return new RestoredContent({
-    rpc: network,
-    pinset,
-    kubo,
-    tracker,
+    ...core,
+    kubo: ipfs.kubo,
+    tracker: ipfs.tracker,
     leases: admission.leases,
     grace: admission.grace,
-    isRecorded,
-    readBarrier: options => agreed.consensus.readBarrier(options),
+    isRecorded: ipfs.isRecorded,
     members: () => agreed.members().map(id => ({ id, isAlive: network.isConnected(id) }))
   })
 }
