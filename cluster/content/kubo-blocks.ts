@@ -25,7 +25,7 @@ import type { FaultyBlock } from '../kubo/block-faults.ts'
 import type { GateOptions, Purpose } from '../kubo/block-gate.ts'
 import type { BlockReplacer } from '../kubo/block-replacer.ts'
 import type { Carrier } from '../net/carrier.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 import type { BlockCache } from './block-cache.ts'
 import { SharedStreams } from './shared-streams.ts'
 
@@ -36,7 +36,7 @@ export interface KuboBlocksParts {
   readonly replacer: Pick<BlockReplacer, 'replace' | 'obstacle'>
   readonly cache: Pick<BlockCache, 'get'>
   readonly guard: Pick<SwarmGuard, 'requireSource'>
-  readonly tracker: Pick<Tracker, 'expectBlocks'>
+  readonly tracker: Pick<KuboTracker, 'expectBlocks'>
   readonly carrier: Pick<Carrier, 'open' | 'serve'>
   /** @throws ClusterError `not_ready` while this peer cannot know the deny rules */
   readonly requireState: () => void

@@ -1,4 +1,5 @@
 /** Serves the copies of this peer to the view of every peer, including its own. */
+
 import { slices } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
@@ -10,7 +11,8 @@ import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
 import { statusFromRecord } from '../tracker/local-status.ts'
 import { type CopyRecord, isLostCopy, type Records } from '../tracker/records.ts'
-import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
+import type { LocalStatus } from '../tracker/tracker-api.ts'
 import { notStarted, plainCopy } from './copy.ts'
 import {
   confirmManual,
@@ -36,8 +38,8 @@ import type { Sizes } from './sizes.ts'
 export interface LocalCopiesParts {
   readonly rpc: Pick<Rpc, 'self' | 'handle'>
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
-  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize' | 'kuboError' | 'onReplaced'> &
-    Pick<Tracker, 'operations' | 'isPartial' | 'failures' | 'hasBacklog'>
+  readonly tracker: Pick<KuboTracker, 'status' | 'confirmed' | 'prioritize' | 'kuboError' | 'onReplaced'> &
+    Pick<KuboTracker, 'operations' | 'isPartial' | 'failures' | 'hasBacklog'>
   readonly kubo: Pick<Kubo, 'hasPin'> & { readonly batches: Pick<BlockBatches, 'isPinnedList'> }
   readonly records: Pick<Records, 'get' | 'all'>
   readonly sizes: Pick<Sizes, 'of' | 'measured' | 'stated'>

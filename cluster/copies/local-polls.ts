@@ -1,16 +1,18 @@
 /** Answers a long poll for some copies of this peer. */
+
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { LocalStatus, Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
+import type { LocalStatus } from '../tracker/tracker-api.ts'
 import { fingerprint, notStarted } from './copy.ts'
 
 interface LocalPollsParts {
   readonly rpc: { readonly self: PeerId }
   readonly pinset: Pick<Pinset, 'get' | 'watch'>
-  readonly tracker: Pick<Tracker, 'status' | 'confirmed' | 'prioritize'>
+  readonly tracker: Pick<KuboTracker, 'status' | 'confirmed' | 'prioritize'>
   readonly clock: Pick<Clock, 'every'>
 }
 

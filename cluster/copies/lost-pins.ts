@@ -2,19 +2,20 @@
  * Finds pins of which no peer has an intact copy any more. That usually happens when Kubos are replaced or emptied one after the other, each
  * before the previous one is refilled. Only pins that this peer's Kubo once had are checked, so new pins that are being fetched do not count.
  */
+
 import type { Worker } from '../../src/runtime/worker.ts'
 import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Report } from '../reports/report.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 import { queryPinsMax } from './endpoints.ts'
 import type { CopiesView, PeerCopies } from './view.ts'
 
 export interface LostPinsParts {
   readonly self: PeerId
-  readonly tracker: Pick<Tracker, 'operations' | 'counts'>
+  readonly tracker: Pick<KuboTracker, 'operations' | 'counts'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly view: Pick<CopiesView, 'read'>
   /** Whether this peer's Kubo once had the pin, and has no intact copy now. */

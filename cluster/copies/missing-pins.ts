@@ -1,10 +1,11 @@
 /** Finds the pins that this peer names in its report as missing. Once the peer is silent, the others go by those (`reported-copies.ts`). */
+
 import type { Worker } from '../../src/runtime/worker.ts'
 import type { Cid } from '../../src/types.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 
 export interface MissingPinsParts {
-  readonly tracker: Pick<Tracker, 'operations' | 'hasOperation'>
+  readonly tracker: Pick<KuboTracker, 'operations' | 'hasOperation'>
   /** Whether the tracker's record says that Kubo has the pin. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
 }

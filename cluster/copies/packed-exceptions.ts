@@ -19,8 +19,7 @@ export class ExceptionPacker {
     const { nextAttempt: _, ...untimed } = exact
     const status = this.#isForCount ? { ...untimed, error: '', timestamp: 0 } : { ...exact, timestamp: 0 }
     const name = `${lack} ${JSON.stringify(status)}`
-    const pack = this.#packs.get(name) ?? { status, lack, cids: [], timestamps: [] }
-    this.#packs.set(name, pack)
+    const pack = this.#packs.getOrInsertComputed(name, () => ({ status, lack, cids: [], timestamps: [] }))
     this.size++
     pack.cids.push(cid)
     if (!this.#isForCount) pack.timestamps.push(exact.timestamp)

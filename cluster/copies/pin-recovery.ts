@@ -1,4 +1,5 @@
 /** Has the holders of a pin scrub and repair their copies, or stop fetching it. A holder that does not answer shows as such in the status. */
+
 import type { CoreApi } from '../../src/api/core.ts'
 import { ClusterError } from '../../src/errors.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
@@ -7,7 +8,7 @@ import type { Endpoint } from '../net/endpoint.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 import { operationStatuses } from './copy.ts'
 import { cancelFetch, recoverCopy, recoverWaitMs, retryFailed } from './endpoints.ts'
 import type { PinStatuses } from './status.ts'
@@ -15,7 +16,7 @@ import type { PinStatuses } from './status.ts'
 export interface PinRecoveryParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
-  readonly tracker: Pick<Tracker, 'recover' | 'scrubAll' | 'scrubInBackground' | 'cancel'>
+  readonly tracker: Pick<KuboTracker, 'recover' | 'scrubAll' | 'scrubInBackground' | 'cancel'>
   readonly statuses: Pick<PinStatuses, 'one' | 'many'>
   readonly members: () => readonly PeerId[]
 }

@@ -25,7 +25,7 @@ import type { Pinset } from '../state/pinset.ts'
 import { key } from '../state/store/keys.ts'
 import type { Store } from '../state/store/store.ts'
 import { type LossCheck, lostShareMin } from '../tracker/scrub/loss-check.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 import { AwaitedPins, type AwaitedPinsParts } from './awaited-pins.ts'
 import { pinsOf } from './cid-pages.ts'
 import { doubtfulPins } from './doubtful-pins.ts'
@@ -37,7 +37,7 @@ export interface RefillParts extends AwaitedPinsParts {
   readonly consensus: Pick<Consensus, 'readBarrier'>
   readonly pinset: Pick<Pinset, 'get' | 'list' | 'index'>
   readonly store: Pick<Store, 'get' | 'write'>
-  readonly tracker: Pick<Tracker, 'counts' | 'recordsAgeMs' | 'kuboError'> & { readonly lossCheck: Pick<LossCheck, 'losses'> }
+  readonly tracker: Pick<KuboTracker, 'counts' | 'recordsAgeMs' | 'kuboError'> & { readonly lossCheck: Pick<LossCheck, 'losses'> }
   readonly candidates: () => readonly Candidate[]
   /** Whether pins of a former self are still to get their new holders. */
   readonly isReassigning: () => boolean

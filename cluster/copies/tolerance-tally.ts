@@ -26,8 +26,7 @@ export class ToleranceTally {
   /** @param holders those that have a copy @param pins negative to take pins out again */
   add(holders: readonly PeerId[], pins: number): void {
     const redundancy = this.#redundancyOf(holders)
-    const entry = this.#byRedundancy.get(redundancy.join()) ?? { redundancy, pins: 0 }
-    this.#byRedundancy.set(redundancy.join(), entry)
+    const entry = this.#byRedundancy.getOrInsertComputed(redundancy.join(), () => ({ redundancy, pins: 0 }))
     entry.pins += pins
   }
 

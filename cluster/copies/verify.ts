@@ -2,20 +2,21 @@
  * Asks the Kubos themselves which copies they have. The view (`view.ts`) relies on the trackers' records, which can be out of date, so only
  * these answers justify removing a copy or a peer.
  */
+
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { covers, type Kubo } from '../kubo/kubo.ts'
 import type { Rpc } from '../net/rpc.ts'
 import { holds } from '../placement/allocator.ts'
 import type { Pinset } from '../state/pinset.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 import type { OldVersions } from '../tracker/versions/old-versions.ts'
 import { confirmCopy, type Finding, findCopies, listKeptFor } from './endpoints.ts'
 
 export interface CopyVerifierParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
-  readonly tracker: Pick<Tracker, 'hasPin' | 'verify' | 'isUnchecked'>
+  readonly tracker: Pick<KuboTracker, 'hasPin' | 'verify' | 'isUnchecked'>
   readonly oldVersions: Pick<OldVersions, 'keptFor'>
   readonly kubo: Pick<Kubo, 'hasPin'>
   /** The peer id of this peer's Kubo. `null` until it is known. */

@@ -83,8 +83,7 @@ export class Events {
     using _stream = follow ? this.#streams.open(wakeup, customer) : undefined
     const readers = new Map<PeerId, PeerReader>()
     const readerOf = (peer: PeerId) => {
-      const reader = readers.get(peer) ?? new PeerReader(peer, this.#parts)
-      readers.set(peer, reader)
+      const reader = readers.getOrInsertComputed(peer, () => new PeerReader(peer, this.#parts))
       return reader
     }
     // Without a variable, which would keep the history in memory for as long as the stream lasts.

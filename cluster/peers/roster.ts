@@ -13,7 +13,7 @@ import type { Monitor } from '../reports/monitor.ts'
 import { isKuboUpIn, kuboStateOf, type Report } from '../reports/report.ts'
 import type { StoredField } from '../reports/stored-field.ts'
 import type { GcGuard } from '../space/gc-guard.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 
 export interface RosterParts {
   readonly self: PeerId
@@ -25,7 +25,7 @@ export interface RosterParts {
   readonly monitor: Pick<Monitor, 'of'>
   readonly storedTags: Pick<StoredField<Readonly<Record<string, string>>>, 'of'>
   readonly informer: Pick<Informer, 'identity' | 'reportSection'>
-  readonly tracker: Pick<Tracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
+  readonly tracker: Pick<KuboTracker, 'kuboError' | 'kuboGoneMs' | 'isKuboBlocked' | 'kuboPinError'>
   readonly pinLock: Pick<PinLock, 'isHeldBySearch'>
   readonly gcGuard: () => Pick<GcGuard, 'isCollecting' | 'isBlockingPins'>
   readonly isInOtherSwarm: () => boolean

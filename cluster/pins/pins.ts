@@ -30,7 +30,7 @@ import { decodeResult, encodeOperation, type PinOperation, type SingleChange, ta
 import type { Pinset } from '../state/pinset.ts'
 import type { Table } from '../state/tables/table.ts'
 import { authorOfRemoval, type Removal, type TrashRow } from '../state/tables/trash.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 import { attemptsMax, tooManyConflicts } from './entries.ts'
 import { placed, withHolders } from './holders.ts'
 import { MergedUploads } from './merged-uploads.ts'
@@ -74,7 +74,7 @@ export interface PinsParts {
   readonly candidates: () => readonly Candidate[]
   /** See `CompleteHolders.of`. */
   readonly completeHolders: (pin: Pin) => Promise<readonly PeerId[]>
-  readonly tracker: Pick<Tracker, 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
+  readonly tracker: Pick<KuboTracker, 'reconcile' | 'skipProvide' | 'retain' | 'keep'>
   readonly uploads: Uploads
   /** See `sets.ts`. Without it, no set waits for another. */
   readonly areMembersNear?: () => boolean

@@ -19,7 +19,7 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
-import type { Tracker } from '../tracker/tracker-api.ts'
+import type { KuboTracker } from '../tracker/tracker.ts'
 import type { PinHooks } from './pin-hooks.ts'
 import type { PinSets } from './sets.ts'
 
@@ -41,7 +41,7 @@ export interface Uploads {
 
 export interface UploadParts {
   readonly sets: Pick<PinSets, 'join'>
-  readonly tracker: Pick<Tracker, 'reconcile' | 'retain' | 'keep'>
+  readonly tracker: Pick<KuboTracker, 'reconcile' | 'retain' | 'keep'>
   readonly uploads: Uploads
   readonly clock: Pick<Clock, 'every'>
   readonly hooks: () => Pick<PinHooks, 'quotas'>

@@ -56,8 +56,7 @@ export class ExpectedSpace {
 
   /** Counts a move of `bytes` to `peer`. Dispose of the result when the move has ended. */
   begin(peer: PeerId, bytes: number): Disposable {
-    const expected = this.#byPeer.get(peer) ?? { freeBytes: this.#reportedBy(peer), runningMoves: 0, endedMs: 0 }
-    this.#byPeer.set(peer, expected)
+    const expected = this.#byPeer.getOrInsertComputed(peer, () => ({ freeBytes: this.#reportedBy(peer), runningMoves: 0, endedMs: 0 }))
     expected.freeBytes -= bytes
     expected.runningMoves++
     return {

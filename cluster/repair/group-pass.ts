@@ -48,9 +48,7 @@ export class GroupPass<Reason extends string> {
   }
 
   skip(cid: Cid, reason: Reason): void {
-    const tally = this.#skipped.get(reason) ?? new PinTally({ keptMax: namedMax })
-    this.#skipped.set(reason, tally)
-    tally.add(cid)
+    this.#skipped.getOrInsertComputed(reason, () => new PinTally({ keptMax: namedMax })).add(cid)
   }
 
   /** The pins that the last pass has skipped, or the running one if those are more. */

@@ -18,7 +18,7 @@ export interface MemberState extends ReportedSpace {
   readonly isKuboBlocked?: boolean | undefined
   /** See `GcGuard.isCollecting`. */
   readonly isCollecting?: boolean | undefined
-  /** See `Tracker.kuboPinError`. */
+  /** See `KuboTracker.kuboPinError`. */
   readonly kuboPinError?: string | undefined
   /** See `SwarmGuard.isOutside`. */
   readonly isInOtherSwarm?: boolean | undefined

@@ -185,7 +185,7 @@ const shape = z.object({
   tags: z.record(z.string(), z.string()).optional(),
   /** Milliseconds since its Kubo stopped answering. Absent if it answers. */
   kuboGoneMs: z.number().optional(),
-  /** See `Tracker.isKuboDiskHung`. */
+  /** See `KuboTracker.isKuboDiskHung`. */
   isKuboDiskHung: z.boolean().optional(),
   /** Its Kubo answers, but has been unable to begin a pin for seconds. */
   isKuboBlocked: z.boolean().optional(),
@@ -193,9 +193,9 @@ const shape = z.object({
   isKuboSearching: z.boolean().optional(),
   /** See `GcGuard.isCollecting`. */
   isCollecting: z.boolean().optional(),
-  /** See `Tracker.kuboPinError`. */
+  /** See `KuboTracker.kuboPinError`. */
   kuboPinError: z.string().optional(),
-  /** See `Tracker.kuboFailure`. */
+  /** See `KuboTracker.kuboFailure`. */
   kuboFailure: z.object({ code: z.string(), text: z.string() }).optional(),
   /** For each member that it cannot reach: the id, for how many milliseconds, and whether it has had a report from it since starting. */
   away: z.array(z.tuple([z.string(), z.number(), z.boolean()])).optional(),

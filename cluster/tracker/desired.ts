@@ -15,7 +15,8 @@ import type { PinGroups } from '../state/indexes/pin-groups.ts'
 import type { Pinset } from '../state/pinset.ts'
 import type { StoreCheck } from '../state/store-check.ts'
 import { cidOfRow, type TrashRows } from '../state/tables/trash.ts'
-import { repairOwner, type Tracker, type Wanted, type WantedVersion } from './tracker-api.ts'
+import type { KuboTracker } from './tracker.ts'
+import { repairOwner, type Wanted, type WantedVersion } from './tracker-api.ts'
 import type { OldVersions } from './versions/old-versions.ts'
 import type { VersionLinks } from './versions/version-links.ts'
 
@@ -54,7 +55,8 @@ interface Moment {
   readonly wallMs: number
 }
 
-type DrivenTracker = Pick<Tracker, 'start' | 'startSuspended' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover'> & AsyncDisposable
+type DrivenTracker = Pick<KuboTracker, 'start' | 'startSuspended' | 'want' | 'lookUpEarly' | 'release' | 'review' | 'recover'> &
+  AsyncDisposable
 
 /** If the pin changes during this many read barriers in a row, the removal of its copy is deferred. */
 const readsMax = 3

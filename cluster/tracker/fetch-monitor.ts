@@ -96,7 +96,7 @@ export class FetchMonitor {
     this.#queue = queue
   }
 
-  /** See `Tracker.isKuboBlocked`. */
+  /** See `KuboTracker.isKuboBlocked`. */
   get isKuboBlocked(): boolean {
     return this.#blockedProbes >= blockedProbesMin
   }

@@ -58,7 +58,7 @@ export class KuboFailures {
     this.#parts = parts
   }
 
-  /** See `Tracker.kuboFailure`. */
+  /** See `KuboTracker.kuboFailure`. */
   get current(): KuboFailure | undefined {
     const { probe, replaced } = this.#errors
     const nowMs = this.#parts.clock.monotonicMs()
@@ -120,7 +120,7 @@ export class KuboFailures {
     this.#parts.onKuboChange()
   }
 
-  /** See `Tracker.onReplaced`. */
+  /** See `KuboTracker.onReplaced`. */
   async onReplaced(error: string): Promise<void> {
     await this.#probeUnlessRecent()
     // The probe explains the failure, and will show when it has ended.

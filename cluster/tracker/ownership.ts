@@ -1,7 +1,7 @@
 /**
  * Has Kubo pin content without an operation: the root of an upload, or what a garbage collection would take. As for an operation, Kubo is
  * first asked for an earlier pin, and the record says that the new pin is ours before Kubo makes it. So a kill at any moment leaves no
- * pin that would count as manual, and no manual pin becomes ours. `tracker-api.ts` documents the methods.
+ * pin that would count as manual, and no manual pin becomes ours. `tracker.ts` documents the methods.
  */
 import type { Clock } from '../../src/runtime/clock.ts'
 import type { Cid } from '../../src/types.ts'

@@ -164,7 +164,7 @@ export class Scheduler {
     return subscription
   }
 
-  /** See `Tracker.want`. */
+  /** See `KuboTracker.want`. */
   want(pin: Wanted): void {
     const { cid, origins } = pin
     // While the repeated unpin ran, a refill would pass over the CID.
@@ -178,7 +178,7 @@ export class Scheduler {
     void this.#parts.executor.connect(added, { signal: this.#aborts.get(cid)?.signal })
   }
 
-  /** See `Tracker.release`. */
+  /** See `KuboTracker.release`. */
   release(cid: Cid, version: number, owner?: string): void {
     if (this.#makeRoom(cid, 'unpin', owner)) this.dispatch(cid, { type: 'release', version, owner })
     else this.#parts.backlog.drop(cid, 'unpin')

@@ -1,5 +1,5 @@
 /**
- * The entry point of this folder (`tracker-api.ts` documents its methods). Passes changes of the wanted pins to the scheduler, runs the
+ * The entry point of this folder. It makes this peer's Kubo hold the wanted pins: it passes their changes to the scheduler, runs the
  * detectors that find differences from Kubo, and answers questions about this peer's copies.
  */
 
@@ -37,7 +37,7 @@ import { LossCheck } from './scrub/loss-check.ts'
 import { type CheckRequest, RequestedCheck } from './scrub/requested-check.ts'
 import { Scrubber, type ScrubberParts } from './scrub/scrubber.ts'
 import { SpaceGuard, type SpaceGuardParts } from './space-guard.ts'
-import type { KeepOptions, KuboFailure, LocalStatus, Tracker, TrackerCounts, Wanted, WantedVersion } from './tracker-api.ts'
+import type { KeepOptions, KuboFailure, LocalStatus, TrackerCounts, Wanted, WantedVersion } from './tracker-api.ts'
 
 export interface TrackerParts
   extends Pick<FetchMonitorParts, 'onKuboChange'>,
@@ -93,7 +93,7 @@ const renewalMs = 30_000
 /** Time for running pins to end before a suspension preempts them. */
 const graceMs = 1_000
 
-export class KuboTracker implements Tracker {
+export class KuboTracker implements AsyncDisposable {
   readonly partial: PartialCopies
   readonly spaceGuard: SpaceGuard
   readonly supplier: Pick<Supplier, 'serveRead'>
@@ -296,27 +296,33 @@ export class KuboTracker implements Tracker {
     })
   }
 
+  /** Why Kubo does not answer. Empty if it does. */
   get kuboError(): string {
     return this.#presence.error
   }
 
+  /** Whether Kubo answers, but has been unable to begin a pin for seconds, because a garbage collection has its pin lock or waits for it. */
   get isKuboBlocked(): boolean {
     return this.#monitor.isKuboBlocked
   }
 
+  /** The text of that failure while this peer is to get no new pins. */
   get kuboPinError(): string | undefined {
     const failure = this.kuboFailure
     return failure?.isExcluded ? failure.text : undefined
   }
 
+  /** Set until Kubo is seen to work again (`kubo-failures.ts`). */
   get kuboFailure(): KuboFailure | undefined {
     return this.#failures.current
   }
 
+  /** Whether {@link kuboError} is due to a disk that hangs. */
   get isKuboDiskHung(): boolean {
     return this.#presence.isDiskHung
   }
 
+  /** Milliseconds since Kubo stopped answering. `null` if it answers. */
   get kuboGoneMs(): number | null {
     return this.#presence.goneMs
   }
@@ -326,10 +332,12 @@ export class KuboTracker implements Tracker {
     return this.#kuboBackMs
   }
 
+  /** Wanted pins that Kubo has got since the start of this peer, and did not have whole before. */
   get arrived(): number {
     return this.#arrived
   }
 
+  /** Bytes that running pins still have to fetch, as far as their size is known. */
   get missingBytes(): number {
     return this.spaceGuard.missingBytes
   }
@@ -343,10 +351,12 @@ export class KuboTracker implements Tracker {
     return this.#reconciler.isPartial
   }
 
+  /** Whether a copy may be missing that is neither among the {@link operations} nor the {@link failures}. */
   get hasBacklog(): boolean {
     return this.#reconciler.hasBacklog
   }
 
+  /** Within this time every pin was scrubbed or fetched. `null` until the first scrub has ended. Named as in the peers' reports. */
   get inspectionAgeMs(): number | null {
     return this.#scrubber.ageMs
   }
@@ -355,22 +365,26 @@ export class KuboTracker implements Tracker {
     return this.#scrubber.status
   }
 
+  /** Why Kubo does not let this peer scrub its pins. Empty if it does. */
   get inspectionError(): string {
     return this.#scrubber.error
   }
 
+  /** Milliseconds since the records were compared with all pins of Kubo. `null` until then, and again after an outage of Kubo or a loss of its content. */
   get recordsAgeMs(): number | null {
     const { comparedMs } = this.#reconciler
     const areTrusted = comparedMs > this.#kuboBackMs && this.lossCheck.vouchesSince(this.#kuboBackMs)
     return areTrusted ? this.#parts.clock.monotonicMs() - comparedMs : null
   }
 
+  /** Starts the background loops, which wait for a Kubo that does not answer. Returns at once. */
   start(): void {
     if (!this.#isStarted) this.#startWorkers()
     this.#untilContact?.[Symbol.dispose]()
     this.#untilContact = undefined
   }
 
+  /** Like {@link start}, but only finds out what Kubo has. Operations stay queued until {@link start} is called. */
   startSuspended(): void {
     this.#untilContact = this.#queue.suspend()
     this.#startWorkers()
@@ -410,20 +424,24 @@ export class KuboTracker implements Tracker {
     this.#disk.suspect(stalledSinceMs)
   }
 
+  /** Has Kubo hold `pin` from now on. For each newer version, Kubo is asked again whether it has the pin. Returns at once. */
   want(pin: Wanted): void {
     if (this.#scheduler.waiterOf(pin.cid) === null) this.#startGroups.onPin()
     this.#scheduler.want(pin)
   }
 
+  /** Removes a pin from Kubo as soon as no needed copy is lost by that. Manual pins stay. Returns at once. */
   release(cid: Cid, version: number, owner?: string): void {
     this.#startGroups.onUnpin({ isAwaited: this.#scheduler.waiterOf(cid) !== null })
     this.#scheduler.release(cid, version, owner)
   }
 
+  /** Call it if a hold of `cid` has ended: its copy may have to go now. Returns at once. */
   review(cid: Cid): void {
     this.#reconciler.review(cid)
   }
 
+  /** Call it for a restored pin whose content no Kubo has. While it is wanted and missing here, it counts as lost instead of new. */
   async markGone(cid: Cid): Promise<void> {
     const wanted = await this.#parts.wantedPin(cid)
     if (wanted === undefined) return
@@ -436,15 +454,18 @@ export class KuboTracker implements Tracker {
     })
   }
 
+  /** Call it if another member has made a copy in place of one that kept failing here with `error`. */
   onReplaced(error: string): Promise<void> {
     return this.#failures.onReplaced(error)
   }
 
+  /** Stops fetching a pin that is still wanted, until {@link recover}, or {@link want} with a newer version. */
   cancel(cid: Cid): void {
     const reason = 'it was cancelled: "flotilla pin recover" with its CID, or another "pin add", begins anew'
     this.#scheduler.dispatch(cid, { type: 'cancel', reason })
   }
 
+  /** Hint: `cid` will probably be wanted in a moment, so its lookup in Kubo can begin now. */
   lookUpEarly(cid: Cid): void {
     if (!this.#startGroups.isActive && this.#scheduler.isNearlyIdle) this.#beginLookup(cid)
   }
@@ -454,6 +475,7 @@ export class KuboTracker implements Tracker {
     if (!this.#ownership.isProtected(cid) && !this.hasOperation(cid) && this.kuboError === '') this.#executor.lookups.lookUpEarly(cid)
   }
 
+  /** Hint: all blocks of these pins are being written into Kubo. @returns also the roots that Kubo is `fetching` already */
   expectBlocks(roots: readonly Cid[]): ArrivingBlocks & { readonly fetching: readonly Cid[] } {
     const { fetching = [], later = [] } = Object.groupBy(roots, root => (this.#executor.isAdding(root) ? 'fetching' : 'later'))
     // With their lookups done, the roots of a set reach each further step together.
@@ -461,11 +483,17 @@ export class KuboTracker implements Tracker {
     return { ...this.#executor.offered.expect(later), fetching }
   }
 
+  /** Hint: whether Kubo should skip announcing `cid` to the network when it pins it next. */
   skipProvide(cid: Cid, isSkipped: boolean): void {
     if (isSkipped) this.#executor.unannounced.set(cid, true)
     else this.#executor.unannounced.delete(cid)
   }
 
+  /**
+   * Hint: a client waits for `cid`, so its operation goes before others. Until the result is disposed, `listener` is called after each
+   * change of status or progress. With `wantsProgress: false` the pin may join a batch, which reports no progress. With `isBrief` the
+   * client only asks for the status.
+   */
   prioritize(cid: Cid, listener: () => void, { wantsProgress = true, isBrief = false } = {}): Disposable {
     const subscription = this.#scheduler.addWaiter(cid, wantsProgress ? 'progress' : 'result', listener, { isBrief })
     this.#startGroups.onWaiter({ isUnpin: this.#scheduler.operations.get(cid)?.pin === null })
@@ -495,14 +523,20 @@ export class KuboTracker implements Tracker {
     return this.#records.onChange(listener)
   }
 
+  /** Records that a client has removed the manual pin of `cid` from Kubo, which a sweep would notice only later. */
   forgetManual(cid: Cid): Promise<void> {
     return this.#ownership.forgetManual(cid)
   }
 
+  /** Removes no copy of `cid` until the result is disposed, as while the pin of an upload is being agreed. Call {@link reconcile} after that. */
   retain(cid: Cid): Disposable {
     return this.#ownership.retain(cid)
   }
 
+  /**
+   * Pins content that is in Kubo's store, although no agreed pin asks this peer for it. A pin that Kubo has already stays as it is. A new one
+   * is ours, and stays until the holders have their copies, if there are any.
+   */
   keep(pin: NamedPin, options?: KeepOptions): Promise<void> {
     return this.#ownership.keep(pin, options)
   }
@@ -538,20 +572,28 @@ export class KuboTracker implements Tracker {
     return this.#ownership.disown(cids)
   }
 
+  /** Compares the wanted pin of one CID with its record, and starts the operation that it needs. */
   reconcile(cid: Cid): Promise<void> {
     return this.#reconciler.reconcile(cid)
   }
 
+  /** Whether Kubo has the pin now, and it is not known to be damaged. `false` while the CID has an operation. */
   async hasPin({ cid, mode }: KuboPin, { signal }: Abortable = {}): Promise<boolean> {
     if (this.hasOperation(cid) || !(await covers(this.#parts.kubo, { cid, mode }, { signal }))) return false
     return !this.hasOperation(cid) && !(await this.#records.get(cid))?.isDamaged
   }
 
+  /** Like {@link hasPin}, but all blocks must match their hashes, or the copy is marked as damaged. `false` during a long read: ask again. */
   async verify(pin: KuboPin, options: Abortable = {}): Promise<boolean> {
     // The pin may be removed while its blocks are read.
     return (await this.hasPin(pin, options)) && (await this.#scrubber.verify(pin, options)) && this.hasPin(pin, options)
   }
 
+  /**
+   * The status from the operation or the record, without asking Kubo. `cluster_error` for a copy in a Kubo that does not answer.
+   *
+   * @param wanted the version of the pin that this peer should hold, or `null` if it should not hold it
+   */
   async status(cid: Cid, wanted: Pick<Wanted, 'version'> | null): Promise<LocalStatus> {
     const { clock } = this.#parts
     const record = this.hasOperation(cid) ? undefined : await this.#records.get(cid)
@@ -567,6 +609,7 @@ export class KuboTracker implements Tracker {
     return { ...status, error: status.error || `it is kept until its new version ${successor} has its copies` }
   }
 
+  /** Like {@link status}, but asks Kubo whether it has the pin. A pin that it has lost is pinned again. */
   async confirmed(pin: Pick<Wanted, 'cid' | 'mode' | 'version'>, { signal }: Abortable = {}): Promise<LocalStatus> {
     const status = await this.status(pin.cid, pin)
     if (status.status !== 'pinned') return status
@@ -592,12 +635,14 @@ export class KuboTracker implements Tracker {
     return this.#scheduler.progressOf(cid)
   }
 
+  /** The operations in memory that wait, run or have failed, in no order. {@link isPartial} says whether there are more. */
   *operations(): Iterable<readonly [Cid, LocalStatus]> {
     const nowMs = this.#parts.clock.monotonicMs()
     for (const [cid, operation] of this.#scheduler.operations)
       yield [cid, statusFromOperation(operation, nowMs, this.#whySuspended, this.#scheduler.rates.get(cid))]
   }
 
+  /** The CIDs whose last operation has failed, also if it is no longer in memory. The pins of a few may have been removed since. */
   failures(): AsyncIterable<readonly [Cid, CopyRecord]> {
     return this.#records.failures()
   }
@@ -606,6 +651,13 @@ export class KuboTracker implements Tracker {
     return this.#scheduler.operations.has(cid)
   }
 
+  /**
+   * Retries failed operations, and requests a sweep. With `cid`, checks the blocks of that pin, and retries only if it is incomplete.
+   *
+   * @param options.hasMissedChanges wanted pins have changed without {@link want} and {@link release}, as by a snapshot. Until they are
+   * reconciled, a pin without an operation does not count as pinned
+   * @returns how many operations were started
+   */
   async recover({ cid, hasMissedChanges = false }: { cid?: Cid; hasMissedChanges?: boolean } = {}): Promise<number> {
     if (cid !== undefined) return !(await this.#isWhole(cid)) && (await this.#retry(cid)) ? 1 : 0
     if (hasMissedChanges) {
@@ -632,14 +684,17 @@ export class KuboTracker implements Tracker {
     await new RequestedCheck(parts, request).run()
   }
 
+  /** Checks the blocks of all pins now, without throttling, and repairs damaged ones. Returns at once. */
   scrubAll(): void {
-    this.#scrubber.requestPass()
+    this.#scrubber.passes.request()
   }
 
+  /** The same with throttling, and harmless to repeat: see `ScrubPasses.requestThrottled`. */
   scrubInBackground(): void {
     this.#scrubber.passes.requestThrottled()
   }
 
+  /** Whether the last check of this copy's blocks had no result, or Kubo refuses all checks. */
   isUnchecked(cid: Cid): boolean {
     return this.#scrubber.isUnchecked(cid)
   }

@@ -5,6 +5,7 @@
  * - what was left after the last garbage collection. That is exact, also with manual pins and MFS, but there may have been none;
  * - the sizes of a sample of the copies. That is always to be had, but it misses rare large pins, and counts shared blocks repeatedly.
  */
+
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -18,14 +19,14 @@ import type { Informer } from '../../reports/informer.ts'
 import type { EndedCollection } from '../../space/garbage-collector.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import type { Records } from '../../tracker/records.ts'
-import type { Tracker } from '../../tracker/tracker-api.ts'
+import type { KuboTracker } from '../../tracker/tracker.ts'
 import { Sample } from './sample.ts'
 
 export interface PinnedSpaceParts {
   readonly self: PeerId
   readonly pinset: Pick<Pinset, 'get'>
   readonly records: Pick<Records, 'all'>
-  readonly tracker: Pick<Tracker, 'counts'>
+  readonly tracker: Pick<KuboTracker, 'counts'>
   readonly sizes: Pick<Sizes, 'stated'>
   readonly informer: Pick<Informer, 'refresh' | 'reportSection'>
   readonly kubo: Pick<Kubo, 'unpins'>

@@ -1,22 +1,11 @@
 /** What the overview says about the block indexes of the peers: their progress, and why one is stuck. */
 
-import { z } from 'zod'
 import { counted } from '../../../src/text/counted.ts'
 import type { PeerHealth } from '../../../src/types.ts'
 import type { FeatureHealth } from '../../health/feature-health.ts'
 import { detected, ofPeer, type PeerCheck } from '../../health/problem.ts'
 import { reportSection } from '../../reports/report-section.ts'
-
-/** See `IndexStatus` in `index-api.ts`. */
-export const indexStatusShape = z.object({
-  isCurrent: z.boolean(),
-  indexed: z.number(),
-  waiting: z.number(),
-  failed: z.number(),
-  damaged: z.number(),
-  blocks: z.number(),
-  error: z.string()
-})
+import { indexStatusShape } from './index-api.ts'
 
 /** The member's index, while something needs it. It counts as current if it lacks only the copies of the last seconds. */
 export const indexSection = reportSection('blockIndex', indexStatusShape)

@@ -13,7 +13,7 @@ import type { Cid } from '../../../src/types.ts'
 import { damageOf, StoreDamage } from '../../state/store/damage.ts'
 import { GroupCommitStore } from '../../state/store/engine.ts'
 import { openLevelDb } from '../../state/store/leveldb.ts'
-import type { BlockIndex, IndexStatus } from './index-api.ts'
+import type { IndexStatus } from './index-api.ts'
 import { blockOf, IndexRows } from './index-rows.ts'
 import { Indexer, type IndexerParts, type IndexerSettings } from './indexer.ts'
 
@@ -36,7 +36,7 @@ const reportedLagMs = 5_000
 const reopenMs = 10_000
 const pageRoots = 500
 
-export class LocalBlockIndex implements BlockIndex {
+export class LocalBlockIndex {
   readonly #parts: LocalIndexParts
   readonly #settings: LocalIndexSettings
   readonly #needs = new Set<object>()
@@ -56,6 +56,7 @@ export class LocalBlockIndex implements BlockIndex {
     this.#settings = settings
   }
 
+  /** Keeps the index built and current until the result is disposed of. */
   need(): Disposable {
     const need = {}
     this.#needs.add(need)
@@ -79,6 +80,7 @@ export class LocalBlockIndex implements BlockIndex {
     if (this.#isNeeded !== this.#isActive) this.#wakeup.wake()
   }
 
+  /** `null` while nothing needs the index. */
   get status(): IndexStatus | null {
     if (!this.#isActive && !this.#isNeeded) return null
     const { rows, indexer } = this.#open ?? {}
@@ -104,6 +106,12 @@ export class LocalBlockIndex implements BlockIndex {
     return this.#open?.indexer.lagMs ?? null
   }
 
+  /**
+   * The roots of the indexed copies that have a block with this multihash, under any codec, also as their root. It reads page by page, so
+   * the caller may be slow, and may remove the pins meanwhile. Only complete if {@link status} says so before the call.
+   *
+   * @throws ClusterError `not_ready` if nothing needs the index, or it cannot be opened
+   */
   async *copiesWith(multihash: Uint8Array, { signal }: Abortable = {}): AsyncIterable<Cid> {
     let after: Uint8Array | null = null
     do {
@@ -117,6 +125,10 @@ export class LocalBlockIndex implements BlockIndex {
     } while (after !== null)
   }
 
+  /**
+   * Called with each batch of blocks that {@link copiesWith} has begun to find, and again if their copy is restored from the trash. The
+   * first batch of a copy has its root. It is not repeated after a crash. Must neither throw nor wait.
+   */
   onIndexed(listener: (root: Cid, multihashes: readonly Uint8Array[]) => void): Disposable {
     return this.#listeners.add(listener)
   }

@@ -12,8 +12,7 @@ import type { Rpc } from '../../net/rpc.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { keyText } from '../../state/store/keys.ts'
 import type { LocalBlockIndex } from './block-index.ts'
-import { indexStatusShape } from './block-index-problems.ts'
-import type { BlockSearch, SearchedMember, SearchItem } from './index-api.ts'
+import { indexStatusShape, type SearchedMember, type SearchItem } from './index-api.ts'
 import { blockOf, rootIdOf } from './index-rows.ts'
 
 export interface ClusterSearchParts {
@@ -50,7 +49,7 @@ interface Cursor {
 const firstPauseMs = 50
 const progressMs = 1_000
 
-export class ClusterSearch implements BlockSearch {
+export class ClusterSearch {
   readonly #parts: ClusterSearchParts
   readonly #pageRoots: number
 
@@ -73,6 +72,13 @@ export class ClusterSearch implements BlockSearch {
     })
   }
 
+  /**
+   * Finds the copies that contain the multihash of `cid`, each root once. The members begin to build their indexes if nothing else needs
+   * them, and keep them for an hour. Until these are current, or for `waitMs`, it yields `progress` every second. Then come the roots, and
+   * one `end`.
+   *
+   * A root need not be pinned: the trash may hold it. A pin that no member has fetched yet is found only if `cid` is its root.
+   */
   async *search(cid: Cid, { waitMs = Number.POSITIVE_INFINITY, signal }: { waitMs?: number } & Abortable = {}): AsyncIterable<SearchItem> {
     const { pinset, clock } = this.#parts
     const startMs = clock.monotonicMs()

@@ -54,8 +54,7 @@ export class LookupQueues {
    */
   ask(peer: PeerId, { question, cid }: { question: Question; cid: Cid }, isWanted: () => boolean = () => true): Promise<Answer | null> {
     const { tasks, clock } = this.#parts
-    const queue = this.#queues.get(`${question} ${peer}`) ?? { waiting: [], isSending: false, pace: new Pace(clock) }
-    this.#queues.set(`${question} ${peer}`, queue)
+    const queue = this.#queues.getOrInsertComputed(`${question} ${peer}`, () => ({ waiting: [], isSending: false, pace: new Pace(clock) }))
     if (queue.waiting.length >= waitingMax || tasks.signal.aborted) return Promise.resolve(null)
     const { promise, resolve } = Promise.withResolvers<Answer | null>()
     queue.waiting.push({ cid, isWanted, resolve })

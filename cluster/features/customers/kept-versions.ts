@@ -250,14 +250,12 @@ export class KeptVersions {
   }
 
   #accountOf(prefix: string): Account {
-    const account = this.#accounts.get(prefix) ?? { prefix, versions: new Map(), removed: new Set() }
-    this.#accounts.set(prefix, account)
+    const account = this.#accounts.getOrInsertComputed(prefix, () => ({ prefix, versions: new Map(), removed: new Set() }))
     return account
   }
 
   #remember({ versions }: Account, link: Link): void {
-    const version = versions.get(link.from) ?? { cid: link.from, next: new Set(), bytes: null }
-    versions.set(link.from, version)
+    const version = versions.getOrInsertComputed(link.from, () => ({ cid: link.from, next: new Set(), bytes: null }))
     if (!version.next.has(link.to)) this.#countRow(link, 1)
     version.next.add(link.to)
   }

@@ -74,8 +74,7 @@ export class OwnShortages {
   /** Returns the owner's count, or `null` while it is not known. */
   async of(prefix: string, { signal }: Abortable = {}): Promise<OwnCount | null> {
     const { tasks, clock } = this.#parts
-    const owner = this.#owners.get(prefix) ?? { prefix }
-    this.#owners.set(prefix, owner)
+    const owner = this.#owners.getOrInsertComputed(prefix, () => ({ prefix }))
     const known = this.#valid(owner)
     if (known === undefined || clock.monotonicMs() - known.endMs >= Math.max(restMsMin, 2 * known.tookMs))
       owner.counting ??= tasks.runToEnd('pins of an owner', stop => this.#count(owner, stop)).then(() => (owner.counting = undefined))

@@ -43,8 +43,7 @@ export class EventLogs {
 
   /** @returns whether the event is new */
   #add(event: ClusterEvent): boolean {
-    const log = this.byPeer.get(event.peer) ?? new ChangeLog<string, ClusterEvent>({ from: 0, max: eventsMax })
-    this.byPeer.set(event.peer, log)
+    const log = this.byPeer.getOrInsertComputed(event.peer, () => new ChangeLog<string, ClusterEvent>({ from: 0, max: eventsMax }))
     const key = `${event.timestamp} ${event.text}`
     if (log.get(key) !== undefined) return false
     // Two events of the same millisecond need two positions.

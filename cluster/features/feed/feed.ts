@@ -69,22 +69,17 @@ export class Feed implements AsyncDisposable {
   }
 
   #publish(page: Page): FeedPage {
-    const known = this.#published.get(page)
-    if (known) return known
-    const published = { items: page.items, place: formatCursor(page.cursor, { clusterId: this.#parts.clusterId() }), missing: page.missing }
-    this.#published.set(page, published)
-    return published
+    const { items, cursor, missing } = page
+    const place = () => formatCursor(cursor, { clusterId: this.#parts.clusterId() })
+    return this.#published.getOrInsertComputed(page, () => ({ items, place: place(), missing }))
   }
 
   #filter(built: Page, filter: ItemFilter): FeedPage {
     const page = this.#publish(built)
     const key = JSON.stringify(filter)
     if (key === '{}') return page
-    const ofPage = this.#filtered.get(page) ?? new Map<string, FeedPage>()
-    this.#filtered.set(page, ofPage)
-    let left = ofPage.get(key)
-    if (left === undefined) ofPage.set(key, (left = { ...page, items: filteredItems(built, filter) }))
-    return left
+    const ofPage = this.#filtered.getOrInsertComputed(page, () => new Map<string, FeedPage>())
+    return ofPage.getOrInsertComputed(key, () => ({ ...page, items: filteredItems(built, filter) }))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -4,6 +4,7 @@
  *
  * The keys are on the disk of every member, like the rest of the state. In memory they are a `Secret`.
  */
+
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { encode } from 'cborg'
@@ -16,6 +17,7 @@ import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { IpfsPath } from '../../../src/types.ts'
 import type { Guard, MissingRow } from '../../state/state-machine.ts'
 import { type RowWrite, rowKey, type Table, type TableDraft, type TableRow } from '../../state/tables/table.ts'
+import type { SignedRecord } from '../ipns/ipns-record.ts'
 
 export interface AgreedName extends Omit<Name, 'versions' | 'validUntil'> {
   /** What `new SigningKey` takes. `null` for a tracked name. */
@@ -32,25 +34,8 @@ export interface AgreedName extends Omit<Name, 'versions' | 'validUntil'> {
 
 export type AgreedVersion = Omit<NameVersion, 'state'>
 
-export interface SignedRecord {
-  readonly bytes: Uint8Array
-  readonly sequence: number
-  /** Unix milliseconds of cluster time. */
-  readonly signedAt: number
-  readonly validUntil: number
-}
-
-/** The names in memory. Only {@link anyByLabel}, {@link anyById} and {@link rows} have removed names. */
-export interface NameView {
-  byLabel(label: string): AgreedName | undefined
-  /** @param id in base 36 */
-  byId(id: string): AgreedName | undefined
-  /** @param domain in lower case and Punycode, without a port or a trailing dot */
-  byDomain(domain: string): AgreedName | undefined
-  /** Returns the names in no particular order. */
-  all(): Iterable<AgreedName>
-  anyByLabel(label: string): AgreedName | undefined
-  anyById(id: string): AgreedName | undefined
+/** The names in memory, for those that only read them. */
+export type NameView = Omit<NameIndex, 'rows' | 'claimsRevision' | 'claimant' | 'apply'> & {
   readonly rows: ReadonlyMap<string, AgreedName>
 }
 
@@ -97,7 +82,8 @@ export const nameTable: Table<NameView, NameValue, NameWrite> = {
   guards: nameGuards
 }
 
-class NameIndex implements NameView {
+/** The names in memory. Only {@link anyByLabel}, {@link anyById} and {@link rows} have removed names. */
+class NameIndex {
   readonly rows = new Map<string, AgreedName>()
   /** Only with etcd: the index of the row of claims; 0 if there is none. */
   claimsRevision = 0
@@ -108,14 +94,17 @@ class NameIndex implements NameView {
     return live(this.rows.get(label))
   }
 
+  /** @param id in base 36 */
   byId(id: string): AgreedName | undefined {
     return live(this.anyById(id))
   }
 
+  /** @param domain in lower case and Punycode, without a port or a trailing dot */
   byDomain(domain: string): AgreedName | undefined {
     return this.claimant(domain)
   }
 
+  /** Returns the names in no particular order. */
   all(): Iterable<AgreedName> {
     return this.rows.values().filter(live)
   }

@@ -15,7 +15,7 @@ import { asDagPb, multihashOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { Tracker } from '../../tracker/tracker-api.ts'
+import type { KuboTracker } from '../../tracker/tracker.ts'
 import type { LocalBlockIndex } from '../block-index/block-index.ts'
 import { BlockLists, type ListedBlock, type ListStore } from './block-lists.ts'
 import { type BlockRemover, describeBlocked, mendingOf, partlyIndexed, presenceOf, type Slice } from './block-remover.ts'
@@ -28,7 +28,7 @@ export interface LeftoversParts {
   readonly pinset: Pick<Pinset, 'table'>
   readonly blocks: Pick<LocalBlocks, 'stat' | 'walk' | 'mfsRoot'>
   readonly index: Pick<LocalBlockIndex, 'status' | 'copiesWith' | 'partlyIndexed'>
-  readonly tracker: Pick<Tracker, 'operations'>
+  readonly tracker: Pick<KuboTracker, 'operations'>
   readonly keepers: Pick<Keepers, 'below' | 'inManualPins'>
   readonly remover: Pick<BlockRemover, 'begin' | 'awaitIndex' | 'obstacle'>
   readonly saved: Pick<SavedBlock, 'save' | 'putBack' | 'discard'>
@@ -172,9 +172,7 @@ export class Leftovers {
     const blocks = new Map<string, Leftover>()
     for await (const row of this.#lists.read({ limit: planMax })) {
       const { cid } = row
-      const leftover = blocks.get(blockKey(cid)) ?? { cid, rows: [] }
-      leftover.rows.push(row)
-      blocks.set(blockKey(cid), leftover)
+      blocks.getOrInsert(blockKey(cid), { cid, rows: [] }).rows.push(row)
     }
     this.#blocked.clear()
     if (blocks.size === 0) return undefined

@@ -2,6 +2,7 @@
  * Moves the pins that contain a denied block into the trash, and ends the holds on them. Every peer does that for the roots of the rules and
  * for its own copies. If several find the same pin, compare-and-set lets one of them remove it.
  */
+
 import type { DenyRule } from '../../../src/api/takedown.ts'
 import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
@@ -15,7 +16,7 @@ import type { Pins, Prepared } from '../../pins/pins.ts'
 import { notPinned } from '../../pins/request-edits.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow } from '../../state/tables/trash.ts'
-import type { BlockIndex } from '../block-index/index-api.ts'
+import type { LocalBlockIndex } from '../block-index/block-index.ts'
 import type { Trash } from '../trash/trash.ts'
 import { blockKey, denyRuleOf, denyTable, reaches } from './deny-table.ts'
 
@@ -24,7 +25,7 @@ export interface PinTakedownParts {
   readonly pins: Pick<Pins, 'prepareRemoval'>
   readonly changes: Pick<BulkChanges, 'run'>
   readonly trash: Pick<Trash, 'endHolds'>
-  readonly index: Pick<BlockIndex, 'copiesWith'>
+  readonly index: Pick<LocalBlockIndex, 'copiesWith'>
   /** Called with each root that was found. Its copy must not wait for anything. */
   readonly onFound: (root: Cid) => void
   /** Resolves once this peer has applied everything that was committed before the call. */

@@ -4,6 +4,7 @@
  *
  * Each holder does this by itself, and all arrive at the same CID and the same row. Every step can be repeated after a crash.
  */
+
 import { hash } from 'node:crypto'
 import { remainderKeys } from '../../../src/api/takedown.ts'
 import { messageOf, refused } from '../../../src/errors.ts'
@@ -19,7 +20,7 @@ import type { Pinset } from '../../state/pinset.ts'
 import { encodePin } from '../../state/record.ts'
 import { numberKey } from '../../state/store/keys.ts'
 import { cidOfRow, pinOfRow, type Removal, removedAt, stampBytes, type TrashRow } from '../../state/tables/trash.ts'
-import type { Tracker } from '../../tracker/tracker-api.ts'
+import type { KuboTracker } from '../../tracker/tracker.ts'
 import { blockKey, denyRuleOf } from './deny-table.ts'
 import type { LocalRemainder } from './local-remainder.ts'
 
@@ -27,7 +28,7 @@ export interface RemaindersParts {
   readonly self: PeerId
   readonly pinset: Pick<Pinset, 'get' | 'table' | 'trash' | 'onTrashChange' | 'onReplaced'>
   readonly pins: Pick<Pins, 'agree'>
-  readonly tracker: Pick<Tracker, 'retain' | 'keep' | 'reconcile'>
+  readonly tracker: Pick<KuboTracker, 'retain' | 'keep' | 'reconcile'>
   /** Whether Kubo has pinned the copy. The blocks of an unfinished fetch are not held, as after any removal. */
   readonly isRecorded: (cid: Cid) => Promise<boolean>
   /** Stores the blocks of the remainder in Kubo, see `storeRemainder`. */

@@ -1,4 +1,5 @@
 /** The calls for deny rules: add, remove, list with the state on each member, and the preview. */
+
 import { z } from 'zod'
 import type { Signed } from '../../../src/api/call-options.ts'
 import {
@@ -27,7 +28,8 @@ import { decodeResult, encodeOperation, tableOperation } from '../../state/opera
 import type { Pinset } from '../../state/pinset.ts'
 import { keyText } from '../../state/store/keys.ts'
 import { pinOfRow } from '../../state/tables/trash.ts'
-import type { BlockSearch, SearchedMember } from '../block-index/index-api.ts'
+import type { ClusterSearch } from '../block-index/block-search.ts'
+import type { SearchedMember } from '../block-index/index-api.ts'
 import { denyRuleOf, denyTable, reaches } from './deny-table.ts'
 import type { ListSharing } from './list-sharing.ts'
 import type { LocalDenyState, Purger } from './purger.ts'
@@ -37,7 +39,7 @@ export interface RulesParts {
   readonly consensus: Pick<Consensus, 'propose' | 'readBarrier'>
   readonly pinset: Pick<Pinset, 'get' | 'table' | 'trash'>
   readonly members: () => readonly { readonly id: PeerId; readonly name: string; readonly isAlive: boolean }[]
-  readonly search: BlockSearch
+  readonly search: Pick<ClusterSearch, 'search'>
   readonly owners: Pick<Owners, 'ownersOf'>
   readonly purger: Pick<Purger, 'stateOf'>
   readonly sharing: Pick<ListSharing, 'awaitedFor'>

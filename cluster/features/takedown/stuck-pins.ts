@@ -2,19 +2,20 @@
  * Looks for denied blocks in fetches that make no progress. Such a pin never reaches the index: it may be waiting for the very block that
  * all Kubos have removed, or fetch it again with each attempt.
  */
+
 import { ClusterError } from '../../../src/errors.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { Tracker } from '../../tracker/tracker-api.ts'
+import type { KuboTracker } from '../../tracker/tracker.ts'
 import { denyRuleOf, denyTable } from './deny-table.ts'
 import type { PinTakedown } from './pin-takedown.ts'
 
 export interface StuckPinsParts {
   readonly pinset: Pick<Pinset, 'get' | 'table'>
-  readonly tracker: Pick<Tracker, 'operations'>
+  readonly tracker: Pick<KuboTracker, 'operations'>
   readonly blocks: Pick<LocalBlocks, 'walk'>
   readonly takedown: Pick<PinTakedown, 'takeDown'>
 }

@@ -1,10 +1,11 @@
 /** Builds the workers that enforce the agreed deny rules on this peer, and tells them what has changed. Without rules they sleep. */
+
 import type { Worker } from '../../../src/runtime/worker.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { keyText } from '../../state/store/keys.ts'
 import type { KuboTracker } from '../../tracker/tracker.ts'
-import type { BlockIndex } from '../block-index/index-api.ts'
+import type { LocalBlockIndex } from '../block-index/block-index.ts'
 import { BlockRemover, type BlockRemoverParts } from './block-remover.ts'
 import type { Denials } from './denials.ts'
 import { blockKey, denyTable } from './deny-table.ts'
@@ -21,7 +22,7 @@ export type TakedownParts = PinTakedownParts &
   Omit<LeftoversParts, 'keepers' | 'remover' | 'onProgress'> &
   Omit<PurgerParts, 'takedown' | 'keepers' | 'remover' | 'leftovers'> & {
     readonly pinset: Pick<Pinset, 'onChange' | 'onTrashChange' | 'onTableChange' | 'onReplaced'>
-    readonly index: Pick<BlockIndex, 'need' | 'onIndexed'>
+    readonly index: Pick<LocalBlockIndex, 'need' | 'onIndexed'>
     readonly tracker: Pick<KuboTracker, 'onEveryChange'>
     readonly denials: Pick<Denials, 'onRefused'>
   }

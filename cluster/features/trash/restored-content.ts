@@ -18,13 +18,13 @@ import { holds } from '../../placement/allocator.ts'
 import type { GracePeriods } from '../../space/grace-periods.ts'
 import type { Leases } from '../../space/leases.ts'
 import type { Pinset } from '../../state/pinset.ts'
-import type { Tracker } from '../../tracker/tracker-api.ts'
+import type { KuboTracker } from '../../tracker/tracker.ts'
 
 export interface RestoredContentParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
   readonly pinset: Pick<Pinset, 'get'>
   readonly kubo: Pick<Kubo, 'missing' | 'hasPin'>
-  readonly tracker: Pick<Tracker, 'keep' | 'markGone' | 'recover' | 'kuboError'>
+  readonly tracker: Pick<KuboTracker, 'keep' | 'markGone' | 'recover' | 'kuboError'>
   readonly leases: Pick<Leases, 'isHeld' | 'begin'>
   readonly grace: Pick<GracePeriods, 'onShown'>
   /** Whether the tracker's record says that Kubo has the pin. */

@@ -34,12 +34,14 @@
  * `pin/add` now finds those files locally and becomes fast, but the levels go on, or it would be slow again. If they get 2,500 blocks ahead
  * they pause, until a report shows a smaller lead. When `pin/add` returns, the fetch is disposed, which aborts any round that is left.
  */
+
 import { blockCid, rawCid } from '../../../src/blocks/cids.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
+import { Semaphore } from '../../../src/runtime/semaphore.ts'
 import { versionsOf } from '../../../src/text/codec.ts'
 import type { Cid, FetchProgress } from '../../../src/types.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
@@ -175,12 +177,10 @@ export class Prefetcher {
   readonly #parts: PrefetcherParts
   /** The fetches whose turn it is. */
   readonly #turns = { levels: new Set<SlowFetch>(), streams: new Set<SlowFetch>() }
-  #rounds = 0
+  readonly #rounds = new Semaphore(roundsMax)
   readonly #backlogs = new Set<AbortScope>()
   /** The latest rounds of the backlog that may have missing roots: only samples were looked up, or their time ran out. */
   #unchecked: (readonly Cid[])[] = []
-  /** Rounds that wait for their turn. */
-  readonly #waiting: (() => void)[] = []
   /** On the monotonic clock. */
   #throttledUntilMs = 0
   #backlogPausedUntilMs = 0
@@ -424,8 +424,7 @@ export class Prefetcher {
   /** One round of Bitswap. The rounds of all prefetches take turns. @returns as {@link LevelsParts.fetch} */
   async #fetch(cids: readonly Cid[], { nameOf, allowance, watch, signal }: RoundOptions): Promise<boolean> {
     const { kubo, pinTimeoutMs, clock } = this.#parts
-    if (this.#rounds < roundsMax) this.#rounds++
-    else await new Promise<void>(resolve => this.#waiting.push(resolve))
+    using _turn = await this.#rounds.acquire()
     using limit = new AbortScope([signal])
     using _timer = clock.every(Math.min(roundMs, pinTimeoutMs / 2), () => limit.abort(lateRound))
     const watched = watch?.(limit)
@@ -442,9 +441,6 @@ export class Prefetcher {
     } finally {
       limit.abort(new Error('the round has ended'))
       await watched
-      const next = this.#waiting.shift()
-      if (next) next()
-      else this.#rounds--
     }
   }
 

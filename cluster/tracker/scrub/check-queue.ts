@@ -69,8 +69,7 @@ export class CheckQueue {
   /** Replaces a check with the same cause and key, but does not restart a running one. @returns `false` if the cause has too many checks */
   add(check: Check): boolean {
     const { cause, key = '' } = check
-    const lane: Lane = this.#lanes.get(cause) ?? { checks: new Map(), running: new Set(), failures: 0 }
-    this.#lanes.set(cause, lane)
+    const lane: Lane = this.#lanes.getOrInsertComputed(cause, () => ({ checks: new Map(), running: new Set(), failures: 0 }))
     if (!lane.checks.has(key) && lane.checks.size >= checkCauses[cause].queuedMax) return false
     lane.checks.set(key, check)
     this.wake()

@@ -4,6 +4,7 @@
  *
  * After a loss the records prove nothing, until a sweep has found the missing pins, and a scrub the missing blocks.
  */
+
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
@@ -17,6 +18,7 @@ import type { LocalBlocks } from '../../kubo/local-blocks.ts'
 import { key } from '../../state/store/keys.ts'
 import type { Store } from '../../state/store/store.ts'
 import type { Records } from '../records.ts'
+import type { ScrubPasses } from './scrub-passes.ts'
 
 export interface LossCheckParts {
   readonly kubo: Pick<Kubo, 'hasPin'>
@@ -29,7 +31,7 @@ export interface LossCheckParts {
   readonly hasFailed: (cid: Cid) => boolean
   /** Has the records compared with the pins of Kubo again. */
   readonly onPinsLost: () => void
-  readonly scrubber: { restartPass(): void; readonly hasRequestedPass: boolean; readonly unrecorded: readonly Cid[] }
+  readonly scrubber: { readonly passes: Pick<ScrubPasses, 'restart' | 'isRequested'>; readonly unrecorded: readonly Cid[] }
   /** Called when {@link LossCheck.vouchesSince} may have changed. */
   readonly onKuboChange: () => void
   readonly tasks: Pick<Tasks, 'signal'>
@@ -98,7 +100,7 @@ export class LossCheck {
   async #work(): Promise<Pause | undefined> {
     const { scrubber, hasFailed, store, onKuboChange } = this.#parts
     const isChecked = await this.ensureChecked()
-    if (this.#awaitsScrub && !scrubber.hasRequestedPass && scrubber.unrecorded.every(hasFailed)) {
+    if (this.#awaitsScrub && !scrubber.passes.isRequested && scrubber.unrecorded.every(hasFailed)) {
       this.#awaitsScrub = false
       await store.write([{ type: 'delete', key: unscrubbedKey }], { sync: false })
       onKuboChange()
@@ -157,7 +159,7 @@ export class LossCheck {
   /** The need is stored, because the sampled copies are the first to be repaired, and a check after a restart would find them intact. */
   async #scrubAll(): Promise<void> {
     this.#awaitsScrub = true
-    this.#parts.scrubber.restartPass()
+    this.#parts.scrubber.passes.restart()
     this.#wakeup.wake()
     await this.#parts.store.write([{ type: 'put', key: unscrubbedKey, value: Uint8Array.of(1) }], { sync: true })
   }

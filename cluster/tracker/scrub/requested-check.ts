@@ -2,20 +2,22 @@
  * A check whose caller waits for the result. It reads every block of one copy or of all, at full speed, and waits for the repair of those
  * that are damaged. A copy is intact only if this check has read it so: no record, earlier pass or ended repair counts.
  */
+
 import { ClusterError, isFault, messageOf, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import type { IntactBlocks, ReadTotals } from '../../kubo/copy-checker.ts'
 import { statusFromOperation } from '../local-status.ts'
 import { isRunning, type Operation } from '../operation.ts'
 import type { ReconcilerParts } from '../reconciler.ts'
-import type { Tracker } from '../tracker-api.ts'
+import type { LocalStatus, WantedVersion } from '../tracker-api.ts'
 import { hasNoVerdict, type Scrubber } from './scrubber.ts'
 
 export interface RequestedCheckParts extends Pick<ReconcilerParts, 'wanted' | 'wantedPin'> {
   readonly scrubber: Pick<Scrubber, 'read'>
-  readonly tracker: Pick<Tracker, 'confirmed' | 'kuboError'>
+  readonly tracker: { confirmed(pin: WantedVersion, options: Abortable): Promise<LocalStatus>; readonly kuboError: string }
   readonly operationOf: (cid: Cid) => Operation | undefined
   /** Restarts the failed operation of a CID, or starts one if there is none. */
   readonly retry: (cid: Cid) => Promise<unknown>

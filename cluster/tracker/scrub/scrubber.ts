@@ -99,7 +99,7 @@ export class Scrubber {
     this.updateCheck = new UpdateCheck({ ...parts, scrub: (open, options) => this.#scrub(open, options) })
     this.startCheck = new StartCheck({
       ...parts,
-      requestPass: () => this.requestPass(),
+      requestPass: () => this.passes.request(),
       // A postponed copy may be the one at which Kubo crashes, and has its own retries.
       check: async (cid, options) => (this.#postponed.has(cid) ? undefined : this.#checkInRounds(new Set([cid]), options))
     })
@@ -142,24 +142,9 @@ export class Scrubber {
     return this.#refusal !== '' || this.#hasOverflowed || this.#postponed.size >= postponedMax || this.#postponed.has(cid)
   }
 
-  /** Whether the pass of {@link requestPass} has yet to end. */
-  get hasRequestedPass(): boolean {
-    return this.passes.isRequested
-  }
-
   /** The copies whose damage is not recorded yet, because an operation was in the way. */
   get unrecorded(): readonly Cid[] {
     return this.#refusal === '' ? [...this.#postponed].flatMap(([cid, error]) => (error === '' ? [cid] : [])) : []
-  }
-
-  /** Starts a pass at once that runs without rests. */
-  requestPass(): void {
-    this.passes.request()
-  }
-
-  /** Like {@link requestPass}, but also ends a requested pass, because what that has read may have been lost since. */
-  restartPass(): void {
-    this.passes.restart()
   }
 
   /**
@@ -170,9 +155,7 @@ export class Scrubber {
    */
   async check(cid: Cid, options: Abortable): Promise<PinMode | null> {
     if (this.#parts.isBusy(cid)) return null
-    const check = this.#requestedChecks.get(cid) ?? this.#check(cid, options).finally(() => this.#requestedChecks.delete(cid))
-    this.#requestedChecks.set(cid, check)
-    return check
+    return this.#requestedChecks.getOrInsertComputed(cid, () => this.#check(cid, options).finally(() => this.#requestedChecks.delete(cid)))
   }
 
   /** Reads copies now, and records their damage. @returns the intact ones @throws ClusterError if Kubo gives no verdict */

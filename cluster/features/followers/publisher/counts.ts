@@ -10,7 +10,6 @@ import { type Follower, isProven, isReliable, isSilent } from './followers.ts'
 
 export interface CopyCounts {
   readonly root: Cid
-  readonly atMs: number
   /** By position in the list, the copies of followers that have passed a challenge and still report. */
   readonly proven: Uint8Array
   readonly least: number
@@ -68,5 +67,5 @@ export async function countFollowerCopies(
     headrooms: headroomsOf(headrooms),
     counts: deflateRawSync(expected)
   }
-  return { root: list.root, atMs: nowMs, proven, least, alone, announced: encodeCopies(key, copies) }
+  return { root: list.root, proven, least, alone, announced: encodeCopies(key, copies) }
 }

@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto'
 import { z } from 'zod'
 import type { Worker } from '../../../../src/runtime/worker.ts'
 import type { PeerId } from '../../../../src/types.ts'
-import { bytes, endpoint, tuple } from '../../../net/endpoint.ts'
+import { endpoint, tuple } from '../../../net/endpoint.ts'
 import type { Rpc } from '../../../net/rpc.ts'
-import type { Follower, Followers } from './followers.ts'
+import { type Follower, type Followers, followerShape } from './followers.ts'
 
 export interface FollowerSyncParts {
   readonly rpc: Pick<Rpc, 'self' | 'call' | 'handle'>
@@ -19,25 +19,10 @@ export interface FollowerSyncParts {
 /** Size limit of a response, unless it has only one follower. */
 const responseBytesMax = 4 << 20
 const amount = z.number().nonnegative()
-const follower = tuple({
-  ipns: z.string(),
-  id: z.string(),
-  number: amount,
-  kuboId: z.string(),
-  space: amount,
-  headroom: amount,
-  heldHash: bytes,
-  complete: bytes,
-  fetching: bytes,
-  reportedAt: amount,
-  joinedAt: amount,
-  provenAt: amount,
-  failedAt: amount
-})
 /** The followers that have changed since `change`, and the cursor for the next call. */
 const changedFollowers = endpoint('publishing/followers', {
   request: z.tuple([z.string(), amount]),
-  response: tuple({ start: z.string(), change: amount, items: z.array(follower) }),
+  response: tuple({ start: z.string(), change: amount, items: z.array(followerShape) }),
   timeoutMs: 10_000
 })
 

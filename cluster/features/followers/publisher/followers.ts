@@ -4,29 +4,35 @@
  *
  * A follower's claim is not enough: its copies count only while it passes challenges for random blocks.
  */
+import { z } from 'zod'
+import { bytes, type Decoded, tuple } from '../../../net/endpoint.ts'
 import { keyBytes } from '../format/messages.ts'
 
 /** A follower of one list; see `Report`. Times are Unix milliseconds, by the clock of the peer that it called. */
-export interface Follower {
-  readonly ipns: string
+export type Follower = Decoded<typeof followerShape>
+
+const amount = z.number().nonnegative()
+/** Members send a follower to each other as a list, so the order of these fields is fixed. */
+export const followerShape = tuple({
+  ipns: z.string(),
   /** Its public key, in hex. */
-  readonly id: string
+  id: z.string(),
   /** Number of its last report that changed something. */
-  readonly number: number
-  readonly kuboId: string
-  readonly space: number
-  readonly headroom: number
-  readonly heldHash: Uint8Array
-  readonly complete: Uint8Array
-  readonly fetching: Uint8Array
-  readonly reportedAt: number
+  number: amount,
+  kuboId: z.string(),
+  space: amount,
+  headroom: amount,
+  heldHash: bytes,
+  complete: bytes,
+  fetching: bytes,
+  reportedAt: amount,
   /** When it first reported. */
-  readonly joinedAt: number
+  joinedAt: amount,
   /** When it last passed a challenge; 0: never. */
-  readonly provenAt: number
+  provenAt: amount,
   /** When it last failed a challenge. */
-  readonly failedAt: number
-}
+  failedAt: amount
+})
 
 /** A follower with the number of its last change, so that other members can ask for what is new. */
 export interface Entry {

@@ -184,11 +184,7 @@ export class ChosenPins {
   }
 
   #at(slot: number): Map<number, ChosenPin> {
-    const known = this.#pins.get(slot)
-    if (known !== undefined) return known
-    const pins = new Map<number, ChosenPin>()
-    this.#pins.set(slot, pins)
-    return pins
+    return this.#pins.getOrInsertComputed(slot, () => new Map())
   }
 
   async #write(writes: readonly WriteOp[]): Promise<void> {

@@ -9,7 +9,7 @@ import { ManualClock } from '../../../support/manual-clock.ts'
 /** A peer that has restarted after a loss of blocks. Its scrub has ended, but an operation was in the way of recording one damaged copy. */
 async function afterScrub() {
   const { signal } = new AbortController()
-  const scrubber = { restartPass() {}, hasRequestedPass: false, unrecorded: [testCid('damaged')] }
+  const scrubber = { passes: { restart() {}, isRequested: false }, unrecorded: [testCid('damaged')] }
   const failed = new Set<Cid>()
   const check = new LossCheck({
     kubo: { hasPin: () => assert.fail() },

@@ -151,7 +151,7 @@ test('small pins are read together, not again after a restart, and in the same b
 
 for (const [what, ask] of [
   ['a verification', (scrubber: Scrubber, cid: Cid) => void scrubber.verify({ cid, mode: 'recursive' })],
-  ['a requested pass', (scrubber: Scrubber) => scrubber.requestPass()]
+  ['a requested pass', (scrubber: Scrubber) => scrubber.passes.request()]
 ] as const)
   test(`${what} trusts nothing that the running pass has read, and reports the first bad block at once`, async () => {
     const dags = new Dags()

@@ -137,11 +137,11 @@ test('after a loss of blocks, a requested pass reads again what it had found int
     intact.push(cid)
     return null
   })
-  world.scrubber.requestPass()
+  world.scrubber.passes.request()
   world.start()
   await world.clock.advance(100)
 
-  world.scrubber.restartPass()
+  world.scrubber.passes.restart()
   loss.resolve(damage)
   await world.clock.advance(100)
 
