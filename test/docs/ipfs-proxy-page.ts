@@ -204,7 +204,7 @@ export function ipfsProxyPage(): string {
     '## MFS',
     [
       'The files of `ipfs files` are only in the Kubo behind the proxy, which keeps them in garbage collections.',
-      'Like Kubo, `files/cp` fetches only the root of its source. But if the source was uploaded through this member, the proxy first fetches all of it, because its copies may be elsewhere. The member remembers a root while it is pinned, and other CIDs of an upload for 30 days.',
+      'Like Kubo, `files/cp` fetches only the root of its source. But if the source was uploaded through this member, the proxy first fetches all of it, because its copies may be elsewhere. The member remembers a root while it is pinned, and other CIDs of an upload for 30 days. Of an archive, those are the first 50,000 blocks.',
       'To replicate their present state, pin its root through the proxy:'
     ].join('\n'),
     '```sh\nipfs --api /ip4/127.0.0.1/tcp/9095 pin add --name my-files $(ipfs --api /ip4/127.0.0.1/tcp/9095 files stat --hash /)\n```',
