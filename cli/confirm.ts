@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { ReadStream } from 'node:tty'
 import { refused } from '../src/errors.ts'
-import { visible } from './output.ts'
+import { clearProgress, visible } from './output.ts'
 
 /** `--yes` of a command that does nothing without a confirmation. */
 export const yesOption = {
@@ -35,6 +35,7 @@ export function canAsk({ isList }: Input = {}): boolean {
 /** Only if {@link canAsk}. @throws ClusterError `refused` unless the answer is yes */
 export async function confirm(question: string, { isList }: Input = {}): Promise<void> {
   const input = isList ? new ReadStream(openSync(controllingTerminal, 'r')) : process.stdin
+  clearProgress()
   process.stderr.write(`${visible(question)} [y/N] `)
   try {
     using lines = createInterface({ input, terminal: false })

@@ -39,6 +39,7 @@ function hex(code: number, length: number): string {
 
 /** Prints exactly one line, whatever `text` contains. */
 export function printLine(text = ''): void {
+  clearProgress()
   process.stdout.write(`${visible(text)}\n`)
 }
 
@@ -58,6 +59,7 @@ export async function deliver(output: string | Uint8Array, lost: string): Promis
 
 /** Prints a line to stderr: errors, and notes that do not belong to the result. */
 export function noteLine(text: string): void {
+  clearProgress()
   process.stderr.write(`${visible(text)}\n`)
 }
 
@@ -79,6 +81,7 @@ export function wrap(text: string, columns: number): readonly string[] {
 
 /** Prints one document as a line, without any change. */
 export function printJson(document: Json | readonly string[]): void {
+  clearProgress()
   process.stdout.write(`${JSON.stringify(document)}\n`)
 }
 
@@ -147,51 +150,56 @@ export function shellWord(text: string): string {
   return /^\w[\w./@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
-/** A line that is overwritten in place. It appears only on a terminal. */
-export class ProgressLine implements Disposable {
-  readonly #isShown = process.stderr.isTTY
-  #isDirty = false
+/** The progress that is on the terminal now, and the escape sequence that erases it. */
+let shown: { readonly progress: Progress; readonly erase: string } | undefined
 
-  show(text: string): void {
-    if (!this.#isShown) return
-    this.#isDirty = true
-    process.stderr.write(`\r\x1b[K${visible(text).slice(0, (process.stderr.columns || 80) - 1)}`)
+/** Erases the progress from the terminal. The functions here that print a line call it first. */
+export function clearProgress(): void {
+  if (shown !== undefined) process.stderr.write(shown.erase)
+  shown = undefined
+}
+
+/** Text on a terminal that is overwritten in place. Any other output erases it, until it is shown again. */
+export class Progress implements Disposable {
+  readonly #logMs: number
+  #loggedMs = performance.now()
+
+  /** @param options.logMs without a terminal, the progress is printed as an ordinary line this often. Default: never */
+  constructor({ logMs = Number.POSITIVE_INFINITY }: { readonly logMs?: number } = {}) {
+    this.#logMs = logMs
   }
 
-  /** Removes the line, so that other output can be printed. */
-  clear(): void {
-    if (this.#isDirty) process.stderr.write('\r\x1b[K')
-    this.#isDirty = false
+  show(text: string): void {
+    if (process.stderr.isTTY) this.#replace(fitted(text), '\r\x1b[K')
+    else this.#log([text])
+  }
+
+  /** @param logged is printed in place of `lines` if there is no terminal */
+  showLines(lines: readonly string[], logged: readonly string[]): void {
+    if (!process.stderr.isTTY) return this.#log(logged)
+    // Lines that have scrolled off the screen cannot be overwritten. A terminal of unknown size reports 0 rows.
+    const fitting = lines.slice(0, Math.max(1, (process.stderr.rows || 24) - 2))
+    this.#replace(fitting.map(line => `${fitted(line)}\n`).join(''), `\x1b[${fitting.length}A\x1b[J`)
   }
 
   [Symbol.dispose](): void {
-    this.clear()
+    if (shown?.progress === this) clearProgress()
+  }
+
+  #replace(text: string, erase: string): void {
+    process.stderr.write(`${shown?.erase ?? '\r\x1b[K'}${text}`)
+    shown = { progress: this, erase }
+  }
+
+  #log(lines: readonly string[]): void {
+    if (performance.now() < this.#loggedMs + this.#logMs) return
+    this.#loggedMs = performance.now()
+    lines.forEach(noteLine)
   }
 }
 
-/** Lines that are overwritten in place. They appear only on a terminal. */
-export class ProgressLines implements Disposable {
-  #shown = 0
-
-  show(lines: readonly string[]): void {
-    if (!process.stderr.isTTY) return
-    // A terminal of unknown size reports 0.
-    const [columns, rows] = [process.stderr.columns || 80, process.stderr.rows || 24]
-    // Lines that have scrolled off the screen cannot be overwritten.
-    const fitting = lines.slice(0, Math.max(1, rows - 2))
-    process.stderr.write(`${this.#back()}${fitting.map(line => `${visible(line).slice(0, columns - 1)}\n`).join('')}`)
-    this.#shown = fitting.length
-  }
-
-  [Symbol.dispose](): void {
-    if (this.#shown > 0) process.stderr.write(this.#back())
-    this.#shown = 0
-  }
-
-  /** The escape sequence that moves the cursor to the first of these lines, and erases them. */
-  #back(): string {
-    return this.#shown === 0 ? '' : `\x1b[${this.#shown}A\x1b[J`
-  }
+function fitted(line: string): string {
+  return visible(line).slice(0, (process.stderr.columns || 80) - 1)
 }
 
 /** The role for a table. JSON has Raft's `follower`, but to users a follower is a volunteer outside the cluster. With etcd no peer votes. */

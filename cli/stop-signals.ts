@@ -12,3 +12,10 @@ export function outlivesTerminal(): boolean {
 export function stopSignals(): readonly NodeJS.Signals[] {
   return outlivesTerminal() ? ['SIGINT', 'SIGTERM'] : ['SIGINT', 'SIGTERM', 'SIGHUP']
 }
+
+/** Calls `stop` for the first signal of each kind, until the result is disposed. A second one ends the process. */
+export function onStopSignal(stop: (name: NodeJS.Signals) => void): Disposable {
+  const listening = new DisposableStack()
+  for (const name of stopSignals()) listening.adopt(process.once(name, stop), () => process.off(name, stop))
+  return listening
+}

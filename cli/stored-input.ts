@@ -8,7 +8,7 @@ import { pipeline, type Readable } from 'node:stream'
 import { constants, createGunzip, createGzip } from 'node:zlib'
 import { ClusterError, invalid, messageOf } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
-import { ProgressLine, sizeOrDash } from './output.ts'
+import { Progress, sizeOrDash } from './output.ts'
 
 const chunkBytes = 64 << 10
 
@@ -39,7 +39,7 @@ export async function inputFile(file: string): Promise<StoredInput> {
 export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<StoredInput> {
   await using opened = new AsyncDisposableStack()
   const handle = opened.use(await unnamedFile())
-  using line = new ProgressLine()
+  using line = new Progress()
   let received = 0
   const counting = async function* () {
     for await (const chunk of bytes) {

@@ -8,7 +8,7 @@ import { command, group } from '../command.ts'
 import { canAsk, confirm } from '../confirm.ts'
 import { connect } from '../connection.ts'
 import { parseValidity } from '../option-values.ts'
-import { Failed, noteLine, ProgressLine, printJson, printLine, printLines } from '../output.ts'
+import { Failed, noteLine, Progress, printJson, printLine, printLines } from '../output.ts'
 import { describeGcPauses } from './health/gc-pauses.ts'
 
 const pauseCommand = command({
@@ -82,7 +82,7 @@ const collectCommand = command({
     const errors: (readonly [PeerId, string])[] = []
     let total = 0
     {
-      using line = new ProgressLine()
+      using line = new Progress()
       if (!options.json) line.show('the Kubos look for blocks that are not pinned')
       for await (const collected of client.collectGarbage({ which: local ? 'local' : 'all' })) {
         const { peer, cid, error } = collected

@@ -29,7 +29,7 @@ import {
   deliver,
   formatUtc,
   noteLine,
-  ProgressLine,
+  Progress,
   printJson,
   printLine,
   printLines,
@@ -213,16 +213,14 @@ async function removeWithPins(
       await confirm(`Revoke the token ${name}, and remove its pins (${pins} under ${prefix})?`)
     }
   } else if (!yes && names.length > 0) throw invalid(`this takes ${counted(names.length, 'name')} offline: add --yes to do it`)
-  using progress = new ProgressLine()
+  using progress = new Progress()
   let last: CustomerRemoval | undefined
   try {
     for await (last of client.removeCustomer(name)) progress.show(`${last.removed} of ${counted(last.pins, 'pin')} removed`)
   } catch (error) {
-    progress.clear()
     if (last) noteLine(`The token has ended, and ${last.removed} of its pins are removed. The same command continues. ${undoOf(last)}`)
     throw error
   }
-  progress.clear()
   if (last === undefined) return
   if (json) return printJson(customerRemovalJson.write(last))
   printLine(`The token ${name} was removed with ${counted(last.removed, 'pin')}.`)

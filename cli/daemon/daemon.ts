@@ -23,7 +23,7 @@ import { joinTargetOf } from '../folder/invitation-file.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { openMembershipFile } from '../folder/membership-file.ts'
 import { identityOf } from '../folder/peer-folder.ts'
-import { stopSignals } from '../stop-signals.ts'
+import { onStopSignal } from '../stop-signals.ts'
 import { untilSpace } from './disk-space.ts'
 import { foreignPins } from './foreign-pins.ts'
 import { type PeerSettings, peerSettings } from './peer-settings.ts'
@@ -74,12 +74,10 @@ async function runDaemon({ bootstrap }: { bootstrap: readonly Multiaddr[] }): Pr
   for (const reason of doubts) log.warn({ reason }, 'a value of the configuration may be a mistake')
   if (config.cluster.secret === null) log.warn({}, 'cluster.secret is empty: anybody who reaches this peer can join the cluster')
   const stop = new AbortController()
-  for (const name of stopSignals()) {
-    process.once(name, () => {
-      log.info({ signal: name }, 'stopping')
-      stop.abort(new Error(`stopped by ${name}`))
-    })
-  }
+  onStopSignal(name => {
+    log.info({ signal: name }, 'stopping')
+    stop.abort(new Error(`stopped by ${name}`))
+  })
   using uncaught = new UncaughtErrors(log as unknown as Log)
   const servers = serverSettings(config, folder)
   const dataFolder = join(folder, 'data')

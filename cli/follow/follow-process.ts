@@ -6,7 +6,7 @@ import { type Log, openLog } from '../../src/runtime/log.ts'
 import { environment } from '../config/environment.ts'
 import { UncaughtErrors } from '../daemon/uncaught-errors.ts'
 import { lockFolder } from '../folder/lock.ts'
-import { stopSignals } from '../stop-signals.ts'
+import { onStopSignal } from '../stop-signals.ts'
 import { changeFollowConfig, type FollowConfig, followConfigVersion, readFollowConfig, writeStatus } from './follow-file.ts'
 import { kuboLogin } from './kubo-login.ts'
 
@@ -19,7 +19,7 @@ export async function runFollower(folder: string): Promise<void> {
   const log = openLog({ level: 'info', name: 'follower' }) as unknown as Log
   using _uncaught = new UncaughtErrors(log)
   const stop = new AbortController()
-  for (const name of stopSignals()) process.once(name, () => stop.abort(new Error(`stopped by ${name}`)))
+  onStopSignal(name => stop.abort(new Error(`stopped by ${name}`)))
   let config = await readFollowConfig(folder)
   let version = await followConfigVersion(folder)
   let failure: unknown

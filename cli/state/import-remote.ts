@@ -8,7 +8,7 @@ import { kuboAddress } from '../../src/text/address.ts'
 import { counted } from '../../src/text/counted.ts'
 import { environment } from '../config/environment.ts'
 import { HttpClient, type HttpReply } from '../http-client.ts'
-import { noteLine, ProgressLine } from '../output.ts'
+import { noteLine, Progress } from '../output.ts'
 import { hostedPins, isHostedPage } from './hosted-pins.ts'
 import { statusText, withRetries } from './retries.ts'
 
@@ -32,12 +32,10 @@ export async function* remotePins(address: string, secret: string | undefined): 
   const authorization = secret === undefined ? loginOf(url) : authorizationOf(kindOf(secret))
   const headers = { ...(authorization && { authorization }), [trailerLineHeader]: '1' }
   let wasRefused = false
-  using line = new ProgressLine()
+  using line = new Progress()
   let progress = ''
-  const onWait = (status: number, waitMs: number) => {
-    line.show('')
+  const onWait = (status: number, waitMs: number): void =>
     noteLine(`${server} answers ${statusText(status)}${progress && ` after ${progress}`}: next attempt in ${Math.ceil(waitMs / 1_000)} s`)
-  }
   const ask: Ask = async (method, path, { isProbe = false } = {}) => {
     const reply = await withRetries(() => http.request({ origin, path: `${folder}${path}`, method, headers }), { server, isProbe, onWait })
     wasRefused ||= isRefusal(reply)

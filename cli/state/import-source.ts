@@ -6,7 +6,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { type PinFileNotes, pinsInFile } from '../../src/pin-files/pin-files.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { ProgressLine } from '../output.ts'
+import { Progress } from '../output.ts'
 import { inputFile, type StoredInput, spooledInput } from '../stored-input.ts'
 
 /** Results of the first reading. */
@@ -47,7 +47,7 @@ export async function importSource(given: { readonly name: string; readonly byte
 }
 
 async function readThrough(stored: StoredInput, name: string): Promise<SourceNotes> {
-  using line = new ProgressLine()
+  using line = new Progress()
   const notes = freshNotes()
   const expiredFirst: Cid[] = []
   const expiringFirst: Cid[] = []

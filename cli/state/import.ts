@@ -15,7 +15,7 @@ import { type CommonOptions, connect } from '../connection.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
 import { warnIfIndirect } from '../input-items.ts'
 import { parseDurationOption } from '../option-values.ts'
-import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../output.ts'
+import { Failed, incompleteExitCode, noteLine, Progress, printJson, printLine } from '../output.ts'
 import { remotePins } from './import-remote.ts'
 import { type ImportSource, importSource, type SourceNotes } from './import-source.ts'
 import type { Rescue } from './rescue.ts'
@@ -213,7 +213,7 @@ async function showProgress(
   { share, notes }: ImportSource,
   call: ImportCall
 ): Promise<ImportProgress> {
-  using line = new ProgressLine()
+  using line = new Progress()
   const started = performance.now()
   let last: ImportProgress = { pins: 0, added: 0, replaced: 0, unchanged: 0, done: true }
   try {
@@ -225,7 +225,6 @@ async function showProgress(
   } catch (error) {
     throw withAdvice(error, last.pins, call)
   }
-  line.clear()
   if (call.json) printJson(importProgressJson.write({ ...last, ...(notes.unknownFields && { unknownFields: notes.unknownFields }) }))
   else printLine(`${summaryOf(last)}${call.dryRun ? ' (dry run: nothing was changed)' : ''}`)
   if (last.keptExpiry) noteLine(`the input shortens the life of ${counted(last.keptExpiry, 'pin')}, which was not done: add --replace-all`)

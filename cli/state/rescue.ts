@@ -9,7 +9,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { ImportOptions, Pin } from '../../src/types.ts'
-import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../output.ts'
+import { Failed, incompleteExitCode, noteLine, Progress, printJson, printLine, sizeOrDash } from '../output.ts'
 import { type Filled, fillCluster } from './fill.ts'
 import { GatewayClient } from './gateway-client.ts'
 import { GatewaySource } from './gateway-source.ts'
@@ -21,15 +21,10 @@ const shownMs = 250
 
 export class Rescue implements AsyncDisposable {
   readonly #gateways: readonly GatewayClient[]
-  readonly #line = new ProgressLine()
 
   /** @throws ClusterError `invalid` */
   constructor(addresses: readonly string[], { timeoutMs }: { readonly timeoutMs: number }) {
-    const onNote = (text: string) => {
-      this.#line.clear()
-      noteLine(text)
-    }
-    this.#gateways = addresses.map(address => new GatewayClient(address, { timeoutMs, onNote }))
+    this.#gateways = addresses.map(address => new GatewayClient(address, { timeoutMs, onNote: noteLine }))
   }
 
   /** A mistyped address must not end in a list of all pins. @throws ClusterError `peer_unreachable` if no gateway answers */
@@ -60,9 +55,8 @@ export class Rescue implements AsyncDisposable {
       }
     })
     try {
-      using _timer = process.stderr.isTTY
-        ? systemClock.every(shownMs, () => this.#line.show(progress()))
-        : systemClock.every(loggedMs, () => noteLine(progress()))
+      using line = new Progress({ logMs: loggedMs })
+      using _timer = systemClock.every(shownMs, () => line.show(progress()))
       for await (const filled of outcomes) {
         const kind = filled.outcome === 'pinned' ? 'whole' : filled.outcome === 'expired' ? 'expired' : 'incomplete'
         tally.pins++
@@ -73,8 +67,6 @@ export class Rescue implements AsyncDisposable {
       if (!(error instanceof ClusterError)) throw error
       const message = `${error.message} (after ${counted(tally.pins, 'pin')}: solve the problem and run it again to resume)`
       throw new ClusterError(error.fault, message, { cause: error })
-    } finally {
-      this.#line.clear()
     }
     const expired = tally.expired > 0 ? `, ${tally.expired} expired` : ''
     const summary = `${counted(tally.pins, 'pin')}: ${tally.whole} whole, ${tally.incomplete} not whole${expired}; ${fetched()}`
@@ -91,7 +83,6 @@ export class Rescue implements AsyncDisposable {
 
   /** The lines are a list that `state import` reads. */
   #list({ root: { cid, name }, outcome, reason, missing }: Filled, json: boolean): void {
-    this.#line.clear()
     if (json) printJson({ cid, name, outcome, reason, missing: missing.map(missingBlockJson.write) })
     else printLine(`${cid}  # ${name === '' ? '' : `${name}: `}${reason}`)
   }

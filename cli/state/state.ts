@@ -14,7 +14,7 @@ import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
 import { contentsToJson, describeContents } from '../folder/folder-contents.ts'
 import { openStopped, salvageStopped } from '../folder/stopped-folder.ts'
-import { noteLine, ProgressLine, printJson, printLine, printLines } from '../output.ts'
+import { noteLine, Progress, printJson, printLine, printLines } from '../output.ts'
 import { exportTarget, isStdout, type WriteExport } from './export-target.ts'
 import { importCommand } from './import.ts'
 
@@ -98,7 +98,7 @@ async function write(
 ): Promise<void> {
   let count = 0
   const counting = async function* (): AsyncIterable<Pin> {
-    using line = new ProgressLine()
+    using line = new Progress()
     for await (const pin of pins) {
       if (++count % 1_000 === 0) line.show(`${count} pins`)
       yield pin

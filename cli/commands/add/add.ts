@@ -7,7 +7,7 @@ import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
 import type { Pin } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
-import { noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../../output.ts'
+import { clearProgress, noteLine, Progress, printJson, printLine, sizeOrDash } from '../../output.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
 import { CopiesDisplay, waitForCopies, waitOption, warnIfNotAllocated } from '../pin/wait.ts'
 import { UploadForm } from './upload-form.ts'
@@ -65,41 +65,28 @@ export const addCommand = command({
     const wait = options.wait === 'committed' ? undefined : options.wait
     const isQuiet = options.json || options.quieter
     const pinned: Pick<Pin, 'cid' | 'allocations'>[] = []
-    using line = new ProgressLine()
+    using line = new Progress()
     using copies = new CopiesDisplay()
-    const showProgress = () => {
-      const { sentBytes, totalBytes, isMeasured } = form
-      if (!isMeasured) line.show(`${sizeOrDash(sentBytes)} sent`)
-      else
-        line.show(
-          sentBytes < totalBytes ? `${sizeOrDash(sentBytes)} of ${sizeOrDash(totalBytes)} sent` : 'everything is sent, and Kubo stores it'
-        )
-    }
-    const timer = setInterval(showProgress, progressMs)
+    using timer = setInterval(() => line.show(progressOf(form)), progressMs)
     const upload = { ...asked, isWrapped: wrapWithDirectory, cidVersion, showsCopies: process.stderr.isTTY }
-    try {
-      for await (const file of client.add(form.bytes(), {
-        type: form.type,
-        ...upload,
-        ...(options.wait === 'committed' && { wait: options.wait })
-      })) {
-        if (file.copies !== undefined) {
-          clearInterval(timer)
-          line.clear()
-          copies.show(file.copies)
-        }
-        if (file.cid === null) continue
-        copies.clear()
-        if (wrapWithDirectory ? file.name === '' : !file.name.includes('/')) pinned.push({ cid: file.cid, allocations: file.allocations })
-        line.clear()
-        if (options.json) printJson(addedFileJson.write(file))
-        if (isQuiet) continue
-        printLine(file.name === '' || file.name === file.cid ? file.cid : `${file.cid}  ${file.name}`)
+    for await (const file of client.add(form.bytes(), {
+      type: form.type,
+      ...upload,
+      ...(options.wait === 'committed' && { wait: options.wait })
+    })) {
+      if (file.copies !== undefined) {
+        clearInterval(timer)
+        copies.show(file.copies)
       }
-    } finally {
-      clearInterval(timer)
-      line.clear()
+      if (file.cid === null) continue
+      clearProgress()
+      if (wrapWithDirectory ? file.name === '' : !file.name.includes('/')) pinned.push({ cid: file.cid, allocations: file.allocations })
+      if (options.json) printJson(addedFileJson.write(file))
+      if (isQuiet) continue
+      printLine(file.name === '' || file.name === file.cid ? file.cid : `${file.cid}  ${file.name}`)
     }
+    clearInterval(timer)
+    clearProgress()
     // After the list of files, which would scroll it out of sight.
     if (form.hiddenLeftOut > 0) noteLine(`${counted(form.hiddenLeftOut, 'hidden name')} left out: --hidden adds them`)
     for (const pin of pinned) warnIfNotAllocated(pin, asked)
@@ -116,3 +103,8 @@ export const addCommand = command({
     if (options.quieter && !options.json) printLine(pinned.at(-1)?.cid)
   }
 })
+
+function progressOf({ sentBytes, totalBytes, isMeasured }: UploadForm): string {
+  if (!isMeasured) return `${sizeOrDash(sentBytes)} sent`
+  return sentBytes < totalBytes ? `${sizeOrDash(sentBytes)} of ${sizeOrDash(totalBytes)} sent` : 'everything is sent, and Kubo stores it'
+}

@@ -55,7 +55,6 @@ export const backupCommand = group('backup', [
 async function listSnapshots({ target, json }: { readonly target: string; readonly json: boolean }): Promise<void> {
   await using session = await openRepository(target, 'list')
   const { snapshots } = session.repository
-  session.progress.clear()
   if (json) return void snapshots.map(snapshotJson).forEach(printJson)
   if (snapshots.length === 0) return noteLine('The backup has no snapshot yet.')
   const hasPrefixes = snapshots.some(({ prefix }) => prefix !== '')

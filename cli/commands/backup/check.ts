@@ -6,7 +6,7 @@ import type { Cid } from '../../../src/types.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { CheckOptions, CheckResult } from '../../backup/repository/check.ts'
 import { command } from '../../command.ts'
-import { Failed, incompleteExitCode, type ProgressLine, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
+import { Failed, incompleteExitCode, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
 import { Reporter } from './reporter.ts'
 import { openRepository, unconfirmedWarning, withTarget } from './repository.ts'
 
@@ -48,9 +48,8 @@ async function checkAndPrint(
 ): Promise<{ readonly result: CheckResult; readonly isLatestIncomplete: boolean }> {
   await using session = await openRepository(target, 'check')
   const { checkRepository } = await import('../../backup/repository/check.ts')
-  const findings = new Findings(session.progress, json)
+  const findings = new Findings(json)
   const result = await checkRepository(session.repository, { reads, onDamagedBlock: findings.addBlock, onDamagedPin: findings.addPin })
-  session.progress.clear()
   const { snapshots } = session.repository
   const isLatestIncomplete = snapshots.at(-1)?.isComplete === false
   if (json) printJson({ ...resultJson(result), is_ok: !isBad(result) && !isLatestIncomplete })
@@ -72,25 +71,21 @@ export function parseShare(text: string): (pack: string) => boolean {
 const linesMax = 100
 
 class Findings {
-  readonly #progress: ProgressLine
   readonly #isJson: boolean
   readonly #pins = new Map<Cid, { readonly name: string; readonly blocks: readonly Cid[]; readonly snapshots: string[] }>()
   #blocks = 0
   #hasMorePins = false
 
-  constructor(progress: ProgressLine, isJson: boolean) {
-    this.#progress = progress
+  constructor(isJson: boolean) {
     this.#isJson = isJson
   }
 
   readonly addBlock: NonNullable<CheckOptions['onDamagedBlock']> = ({ cid, pack }) => {
-    this.#progress.clear()
     if (this.#isJson) printJson({ type: 'block', cid, pack })
     else if (++this.#blocks <= linesMax) printLine(`damaged block ${cid} in packs/${pack}.car`)
   }
 
   readonly addPin: NonNullable<CheckOptions['onDamagedPin']> = ({ snapshot, root: { cid, name }, blocks }) => {
-    this.#progress.clear()
     if (this.#isJson) return printJson({ type: 'pin', cid, name, snapshot: snapshot.id, blocks })
     if (!this.#pins.has(cid) && this.#pins.size < linesMax) this.#pins.set(cid, { name, blocks, snapshots: [] })
     if (this.#pins.get(cid)?.snapshots.push(snapshot.id) === undefined) this.#hasMorePins = true

@@ -94,11 +94,11 @@ async function create(client: FlotillaClient, target: string, { limitRate, newTa
   const onEmpty = newTarget ? undefined : await refusalIfKnown(client, target)
   const [{ createSnapshot }, { Meter }] = await Promise.all([import('../../backup/create.ts'), import('../../backup/meter.ts')])
   await using session = await openRepository(target, 'create', { onEmpty })
-  const { repository, progress } = session
+  const { repository } = session
   const { clock, signal } = repository.options
   if (repository.snapshots.length === 0) repository.options.onNote?.(`Beginning a new backup in ${repository.target.location}.`)
   const meter = new Meter(clock, { bytesPerSecond: limitRate })
-  const unsaved = new LeftOutPins<Unsaved['kind']>(progress, 'not saved')
+  const unsaved = new LeftOutPins<Unsaved['kind']>('not saved')
   return {
     created: await toItsEnd(signal, () => createSnapshot(client, repository, { ...options, passphrase, meter, onUnsaved: unsaved.add })),
     unsaved

@@ -38,16 +38,14 @@ export const eraseCommand = command({
     const cids = await Array.fromAsync(input.items, erasable)
     if (!yes && !dryRun && !canAsk(input)) throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it erases')
     await using session = await openRepository(target, dryRun ? 'list' : 'prune', { remove: [] })
-    const { repository, progress } = session
+    const { repository } = session
     const { planErasure } = await import('../../backup/repository/erase.ts')
     const plan = await planErasure(repository, cids)
-    progress.clear()
     const isAsked = !yes && !dryRun
     if (isAsked || !json) for (const line of describePlan(plan)) (isAsked ? noteLine : printLine)(line)
     const question = `Erase ${counted(cids.length, 'CID')}, and rewrite every pack with an unused block? This cannot be undone.`
     if (isAsked) await unlessAborted(confirm(question, input), repository.options.signal)
     const erased = dryRun ? undefined : await plan.run()
-    progress.clear()
     const { freedBytes = 0, damagedPacks = [], hasOldVersions = false } = erased ?? {}
     const pins = plan.pins.map(pin => ({ ...pin }))
     if (json)

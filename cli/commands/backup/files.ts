@@ -52,13 +52,12 @@ export const getCommand = command({
 export async function listFiles({ recursive, ...call }: FilesCall & { readonly recursive: boolean }): Promise<void> {
   const { shownCid } = await import('../../backup/files/file-tree.ts')
   await using opened = await openPath(call, 'entries')
-  const { tree, link, progress } = opened
+  const { tree, link } = opened
   let isWhole = true
   const list = async (entries: AsyncIterable<Entry | UnreadableEntry> | readonly Entry[], folder: string): Promise<void> => {
     for await (const entry of entries) {
       const path = `${folder}${entry.name}`
       isWhole &&= entry.type !== 'unreadable'
-      progress.clear()
       printEntry({ ...entry, cid: shownCid(entry) }, path, call)
       if (recursive && entry.type === 'folder') await list(tree.entries(entry), `${path}/`)
     }
@@ -81,19 +80,17 @@ function printEntry(entry: Entry | UnreadableEntry, path: string, { json }: File
 async function writeFiles(output: string, call: FilesCall): Promise<void> {
   const { Extraction } = await import('../../backup/files/extraction.ts')
   await using opened = await openPath(call, 'content')
-  const { tree, link, progress, repository } = opened
+  const { tree, link, repository } = opened
   const extraction = new Extraction(tree, {
     onProgress: ({ written, unchanged, bytes }) =>
       repository.options.onProgress(`${counted(written + unchanged, 'file')}, ${sizeOrDash(bytes)}`),
     onFailed(failure) {
-      progress.clear()
       if (call.json) printJson({ type: 'failure', ...failure })
       else noteLine(`not written: ${failure.path} (${failure.cid}): ${failure.reason}`)
     }
   })
   const counts = await extraction.run(await tree.open(link), output)
   const { written, unchanged, failed, bytes } = counts
-  progress.clear()
   const others = `${unchanged > 0 ? ` Already there: ${unchanged}.` : ''}${failed > 0 ? ` NOT written: ${failed}.` : ''}`
   if (call.json) printJson({ type: 'summary', ...counts })
   else printLine(`Verified ${sizeOrDash(bytes)}, and wrote ${counted(written, 'file')} to ${output}.${others}`)
@@ -108,7 +105,7 @@ async function writeCar(file: string, call: FilesCall): Promise<void> {
     import('../../backup/files/extraction.ts')
   ])
   await using opened = await openPath(call, 'content')
-  const { blocks, link, progress, repository } = opened
+  const { blocks, link, repository } = opened
   let bytes = 0
   const chunks = async function* () {
     for await (const chunk of carOf(blocks, link.cid, repository.options)) {
@@ -122,7 +119,6 @@ async function writeCar(file: string, call: FilesCall): Promise<void> {
     return
   }
   await writeAtomically(file, chunks()).catch(error => Promise.reject(isSystemError(error) ? cannotWrite(file, error) : error))
-  progress.clear()
   if (call.json) printJson({ type: 'summary', cid: link.cid, bytes })
   else printLine(`Wrote ${link.cid} to ${file}: ${sizeOrDash(bytes)}, verified.`)
 }
@@ -142,6 +138,5 @@ async function openPath({ target, path }: FilesCall, ahead: ReaderOptions['ahead
   const { signal } = session.repository.options
   const blocks = stack.use(await session.repository.openBlocks())
   const link = await resolveEntry(blocks, root, segments, { signal })
-  const owned = stack.move()
-  return { ...session, blocks, link, tree: new FileTree(blocks, { ahead, signal }), [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return Object.assign(stack.move(), { repository: session.repository, blocks, link, tree: new FileTree(blocks, { ahead, signal }) })
 }

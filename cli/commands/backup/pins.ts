@@ -24,16 +24,14 @@ interface PinsCall {
 export async function listPins(named: string, { target, prefix, json }: PinsCall): Promise<void> {
   const { savedPins, snapshotNamed } = await import('../../backup/saved-pins.ts')
   await using session = await openRepository(target, 'list')
-  const { repository, progress } = session
+  const { repository } = session
   const snapshot = snapshotNamed(repository.snapshots, named)
   let count = 0
   for await (const saved of savedPins(repository, snapshot, prefix)) {
     count++
-    progress.clear()
     if (json) printJson(savedJson(saved))
     else printLine(lineOf(saved))
   }
-  progress.clear()
   noteLine(`${counted(count, 'pin')} in ${described(snapshot)}.`)
   if (snapshot.verdict !== 0) noteLine(`The snapshot is ${snapshot.state}: flotilla backup check names the pins that lack blocks.`)
 }
@@ -55,16 +53,14 @@ export const diffCommand = command({
   async handler({ target, prefix, json, ...named }) {
     const { differences, savedPins } = await import('../../backup/saved-pins.ts')
     await using session = await openRepository(target, 'list')
-    const { repository, progress } = session
+    const { repository } = session
     const [earlier, later] = await comparedSnapshots(repository.snapshots, named)
     const counts = { added: 0, removed: 0, changed: 0 }
     for await (const difference of differences(savedPins(repository, earlier, prefix), savedPins(repository, later, prefix))) {
       counts[difference.change]++
-      progress.clear()
       if (json) printJson(differenceJson(difference))
       else printLine(differenceLine(difference))
     }
-    progress.clear()
     noteLine(
       `From ${described(earlier)} to ${described(later)}: ${counts.added} added, ${counts.removed} removed, ${counts.changed} changed.`
     )

@@ -57,11 +57,10 @@ async function pruneAndPrint(
   { dryRun, yes, json }: Readonly<Record<'dryRun' | 'yes' | 'json', boolean>>
 ): Promise<PrunePlan> {
   await using session = await openRepository(target, dryRun ? 'list' : 'prune', options)
-  const { repository, progress } = session
+  const { repository } = session
   const { planPrune } = await import('../../backup/repository/prune.ts')
   await using blocks = await repository.openBlocks()
   const plan = await planPrune(repository, blocks, options)
-  progress.clear()
   if (!json) printPlan(plan, repository.snapshots)
   const { removed, unused, rewritten, freedBytes } = plan
   const totals = `${counted(removed.length, 'snapshot')} and ${sizeOrDash(freedBytes)}`
@@ -69,7 +68,6 @@ async function pruneAndPrint(
   if (!dryRun) {
     if (!yes && !isEmpty) await unlessAborted(confirm(`Remove ${totals}? This cannot be undone.`), repository.options.signal)
     await plan.run()
-    progress.clear()
   }
   const packs = `${counted(unused.length, 'pack')} unused, ${rewritten.length} rewritten`
   if (json) printJson(planJson(plan, dryRun))

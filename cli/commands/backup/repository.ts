@@ -5,8 +5,8 @@ import { invalid } from '../../../src/errors.ts'
 import { withoutLogin } from '../../../src/secret.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import type { Repository, RepositoryOptions } from '../../backup/repository/repository.ts'
-import { Failed, noteLine, ProgressLine } from '../../output.ts'
-import { stopSignals } from '../../stop-signals.ts'
+import { Failed, noteLine, Progress } from '../../output.ts'
+import { onStopSignal } from '../../stop-signals.ts'
 
 export function withTarget<Options>(parser: Argv<Options>) {
   return parser.positional('target', {
@@ -27,7 +27,6 @@ function plainTarget(text: string): string {
 
 export interface Session extends AsyncDisposable {
   readonly repository: Repository
-  readonly progress: ProgressLine
 }
 
 /** Between two changes of the progress line. */
@@ -45,37 +44,25 @@ export async function openRepository(
     import('../../backup/repository/repository.ts')
   ])
   await using stack = new AsyncDisposableStack()
-  const progress = stack.use(new ProgressLine())
-  const onNote = (text: string) => {
-    progress.clear()
-    noteLine(text)
-  }
+  const progress = stack.use(new Progress({ logMs: loggedProgressMs }))
   let shownMs = Number.NEGATIVE_INFINITY
-  let loggedMs = performance.now()
   const onProgress = (text: string) => {
-    if (!process.stderr.isTTY && performance.now() >= loggedMs + loggedProgressMs) {
-      loggedMs = performance.now()
-      noteLine(text)
-    }
     if (performance.now() < shownMs + progressMs) return
     shownMs = performance.now()
     progress.show(text)
   }
   // The first signal lets the command release its lock; a second one ends the process.
   const stop = new AbortController()
-  const onSignal = () => {
-    onNote('Stopping. Nothing is damaged by this.')
-    stop.abort(new Failed())
-  }
-  for (const name of stopSignals()) {
-    process.once(name, onSignal)
-    stack.defer(() => void process.off(name, onSignal))
-  }
-  const repository = stack.use(
-    await Repository.open(openTarget(target), { purpose, remove, onEmpty, signal: stop.signal, onProgress, onNote })
+  stack.use(
+    onStopSignal(() => {
+      noteLine('Stopping. Nothing is damaged by this.')
+      stop.abort(new Failed())
+    })
   )
-  const owned = stack.move()
-  return { repository, progress, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  const repository = stack.use(
+    await Repository.open(openTarget(target), { purpose, remove, onEmpty, signal: stop.signal, onProgress, onNote: noteLine })
+  )
+  return Object.assign(stack.move(), { repository })
 }
 
 /** What every command says of an unconfirmed snapshot. */

@@ -10,7 +10,7 @@ import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
-import { Failed, formatUtc, incompleteExitCode, noteLine, type ProgressLine, printJson, printLines, sizeOrDash } from '../../output.ts'
+import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, sizeOrDash } from '../../output.ts'
 import { omissions, openRepository, unconfirmedWarning } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
@@ -67,20 +67,16 @@ export const restoreCommand = command({
       import('../../backup/meter.ts')
     ])
     await using session = await openRepository(target, 'restore')
-    const { repository, progress } = session
+    const { repository } = session
     const { clock, signal } = repository.options
-    const say = (lines: readonly string[]) => {
-      progress.clear()
-      if (json) lines.forEach(noteLine)
-      else printLines(lines)
-    }
+    const say = (lines: readonly string[]): void => (json ? lines.forEach(noteLine) : printLines(lines))
     const snapshot = options.lost
       ? undefined
       : await toItsEnd(signal, () => chooseSnapshot(repository, { ...options, id, at, prefix, cids }, note => say([note])))
     if (snapshot) say([`Snapshot ${snapshot.id} of ${formatUtc(snapshot.time)}, with ${counted(snapshot.pins, 'pin')}.`])
     if (snapshot?.isUnconfirmed) say([`This snapshot ${unconfirmedWarning}.`])
     const meter = new Meter(clock, { bytesPerSecond: options.limitRate })
-    const leftOut = new LeftOutPins<Unrestored['kind']>(progress, 'not restored')
+    const leftOut = new LeftOutPins<Unrestored['kind']>('not restored')
     const states: StateOutcome[] = []
     const onState = (outcome: StateOutcome) => {
       states.push(outcome)
@@ -99,7 +95,7 @@ export const restoreCommand = command({
       meter,
       onUnrestored: leftOut.add,
       onState,
-      onKeys: options.yes || isTrial ? undefined : (origins: readonly string[]) => confirmTakeover(client, origins, progress)
+      onKeys: options.yes || isTrial ? undefined : (origins: readonly string[]) => confirmTakeover(client, origins)
     }
     const restored = await toItsEnd(signal, () =>
       snapshot ? restoreSnapshot(client, repository, snapshot, asked) : restoreLost(client, repository, asked)
@@ -109,7 +105,6 @@ export const restoreCommand = command({
     const lack = cids.length > 0 || (snapshot?.lacks === 'keys' && options.withoutKeys) ? undefined : snapshot?.lacks
     if (lack) say([`This snapshot is incomplete: it lacks ${omissions[lack]}.`])
     const isComplete = missing === 0 && !lacksNamedPin && !lack && states.every(({ isWhole }) => isWhole)
-    progress.clear()
     if (!json) printLines([...summaryOf(restored, { leftOut, sent: meter, isTrial, pinsIncomplete, isLost: !snapshot })])
     else
       printJson({
@@ -136,13 +131,12 @@ export const restoreCommand = command({
 })
 
 /** Two clusters with the same keys would both sign the names, and the restored one wins. A rehearsal must not do that by default. */
-async function confirmTakeover(client: FlotillaClient, [origin]: readonly string[], progress: ProgressLine): Promise<void> {
+async function confirmTakeover(client: FlotillaClient, [origin]: readonly string[]): Promise<void> {
   for await (const { origins, continues = [] } of client.saveState())
     if (origin === undefined || origins[0] === origin || continues.includes(origin)) return
     else break
   const what = 'this backup is of another cluster, and its private keys would take the IPNS names away from that one'
   if (!canAsk()) throw refused(`${what}: give --yes if it is gone for good, or --without-keys for a rehearsal`)
-  progress.clear()
   noteLine(`${what}; a rehearsal needs --without-keys`)
   await confirm('Is that cluster gone for good?')
 }

@@ -5,7 +5,7 @@ import { invalid } from '../../../src/errors.ts'
 import { passphraseOptions } from '../../backup/passphrase.ts'
 import type { LeftOut } from '../../backup/pins.ts'
 import { parseRate } from '../../option-values.ts'
-import { noteLine, type ProgressLine } from '../../output.ts'
+import { noteLine } from '../../output.ts'
 import { withTarget } from './repository.ts'
 
 export function withTransfer<Options>(parser: Argv<Options>) {
@@ -33,18 +33,15 @@ const listedMax = 1_000
 export class LeftOutPins<Kind extends string> {
   readonly listed: Json[] = []
   readonly #counts = new Map<Kind, number>()
-  readonly #progress: ProgressLine
   readonly #label: string
 
-  constructor(progress: ProgressLine, label: string) {
-    this.#progress = progress
+  constructor(label: string) {
     this.#label = label
   }
 
   readonly add = ({ cid, name, kind, reason, isNeverHad }: LeftOut<Kind>): void => {
     this.#counts.set(kind, this.count(kind) + 1)
     if (this.listed.length < listedMax) this.listed.push({ cid, name, kind, reason, ...(isNeverHad && { is_never_had: true }) })
-    this.#progress.clear()
     noteLine(`${isNeverHad ? 'never arrived' : this.#label}: ${cid}${name === '' ? '' : ` "${name}"`}: ${reason}`)
   }
 
@@ -55,13 +52,11 @@ export class LeftOutPins<Kind extends string> {
 
 /** Runs `work` with the process kept alive, which the timers of the clock do not. An abort is reported by its reason, whatever it has interrupted. */
 export async function toItsEnd<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
-  const timer = setInterval(() => {}, 3_600_000)
+  using _alive = setInterval(() => {}, 3_600_000)
   try {
     return await work()
   } catch (error) {
     signal?.throwIfAborted()
     throw error
-  } finally {
-    clearInterval(timer)
   }
 }

@@ -15,7 +15,7 @@ import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
 import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
-import { formatUtc, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { formatUtc, incompleteExitCode, noteLine, Progress, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
@@ -106,7 +106,7 @@ async function search(
   targets: readonly (Cid | IpfsPath)[],
   { searchMs, pinsMax }: { readonly searchMs: number; readonly pinsMax: number }
 ): Promise<TakedownSearch> {
-  using progress = new ProgressLine()
+  using progress = new Progress()
   const search = new TakedownSearch()
   const endMs = performance.now() + searchMs
   const onProgress = () => {
@@ -220,7 +220,7 @@ async function takeDown(
 }
 
 async function addRules(client: FlotillaClient, cids: readonly Cid[], reason: string): Promise<void> {
-  using progress = new ProgressLine()
+  using progress = new Progress()
   let added = 0
   try {
     await inParallel(cids, async cid => {

@@ -5,7 +5,7 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { rulesFor } from '../../../src/client/takedown-steps.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
-import { Failed, incompleteExitCode, ProgressLine, shellWord, tableOf } from '../../output.ts'
+import { Failed, incompleteExitCode, Progress, shellWord, tableOf } from '../../output.ts'
 
 /** Polls after which a peer that does not answer is no longer waited for. */
 const unknownPollsMax = 3
@@ -18,7 +18,7 @@ export async function awaitRemoval(
   cids: readonly Cid[],
   { timeoutMs }: { readonly timeoutMs: number }
 ): Promise<readonly ListedDenyRule[]> {
-  using progress = new ProgressLine()
+  using progress = new Progress()
   const endMs = performance.now() + timeoutMs
   for (let polls = 1; ; polls++) {
     const rules = await rulesFor(client, cids)

@@ -9,7 +9,7 @@ import { ruleWarnings } from '../../../src/sites/rule-warnings.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, clientSettings, connect } from '../../connection.ts'
-import { stopSignals } from '../../stop-signals.ts'
+import { onStopSignal } from '../../stop-signals.ts'
 import { readWhole } from '../add/local-file.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
 import { labelOf, messageOption, nameArgument, settingsOf, versionMessageOf, withNameFlags } from './settings.ts'
@@ -79,11 +79,7 @@ async function runAndPrint(client: FlotillaClient, options: CommonOptions, run: 
   const interrupted = new AbortController()
   using running = new DisposableStack()
   const display = running.use(new CopiesDisplay())
-  const stop = () => interrupted.abort(refused('interrupted: the name was not changed'))
-  for (const name of stopSignals()) {
-    process.once(name, stop)
-    running.defer(() => void process.off(name, stop))
-  }
+  running.use(onStopSignal(() => interrupted.abort(refused('interrupted: the name was not changed'))))
   const { name, before, isNewVersion } = await run({
     signal: interrupted.signal,
     onProgress(progress) {

@@ -6,7 +6,7 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { type Base, baseOf, changesSince, uploadDelta } from '../../../src/client/redeploy.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { counted } from '../../../src/text/counted.ts'
-import { noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../../output.ts'
+import { noteLine, Progress, printJson, printLine, sizeOrDash } from '../../output.ts'
 import { UploadForm } from '../add/upload-form.ts'
 import type { Site } from './site-folder.ts'
 
@@ -87,14 +87,12 @@ export class SiteUpload {
 
   #showProgress(verb: string, doneBytes: () => number): DisposableStack {
     const shown = new DisposableStack()
-    const line = shown.use(new ProgressLine())
+    const line = shown.use(new Progress(this.#parts.isJson ? {} : { logMs: loggedProgressMs }))
     const text = () =>
       doneBytes() < this.bytes
         ? `${sizeOrDash(doneBytes())} of ${sizeOrDash(this.bytes)} ${verb}`
         : 'everything is sent, and the peer stores it'
-    shown.use(
-      process.stderr.isTTY ? setInterval(() => line.show(text()), progressMs) : setInterval(() => this.#say(text()), loggedProgressMs)
-    )
+    shown.use(setInterval(() => line.show(text()), progressMs))
     return shown
   }
 

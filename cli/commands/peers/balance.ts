@@ -14,8 +14,7 @@ import {
   Failed,
   formatUtc,
   noteLine,
-  ProgressLine,
-  ProgressLines,
+  Progress,
   printJson,
   printLine,
   printLines,
@@ -94,23 +93,18 @@ async function planAndStart(client: FlotillaClient, { isDryRun, yes, includesOld
 }
 
 async function planned(client: FlotillaClient, includesOlder: boolean): Promise<BalancePlan> {
-  using line = new ProgressLine()
+  using line = new Progress()
   line.show('Checking all pins…')
   return await client.planBalance({ includesOlder })
 }
 
 async function followed(client: FlotillaClient, first: BalanceStatus): Promise<BalanceStatus> {
-  using lines = new ProgressLines()
+  using lines = new Progress({ logMs: loggedProgressMs })
   let status = first
   let moves: Transfer | undefined
-  let loggedMs = performance.now()
   for (let failures = 0; status.endedAt === null;) {
     const progress = [describeBalance(status), progressOf(status, moves)]
-    lines.show(progress)
-    if (!process.stderr.isTTY && performance.now() >= loggedMs + loggedProgressMs) {
-      loggedMs = performance.now()
-      noteLine(progress.join(' '))
-    }
+    lines.showLines(progress, [progress.join(' ')])
     await sleep(pollMs)
     try {
       const overview = await client.overview()

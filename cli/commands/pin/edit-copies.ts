@@ -8,7 +8,7 @@ import { batches } from '../../../src/runtime/batches.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { peerNames } from '../../../src/text/name-lists.ts'
 import type { InputItems } from '../../input-items.ts'
-import { noteLine, ProgressLine, printJson, printLine, roughly } from '../../output.ts'
+import { noteLine, Progress, printJson, printLine, roughly } from '../../output.ts'
 import { spooledInput } from '../../stored-input.ts'
 import { formatFactors } from './requests.ts'
 
@@ -51,7 +51,7 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
   const tally: Tally = { pins: 0, changed: 0, unchanged: 0, not_pinned: 0, failed: 0, left_of_customers: 0, left_over_limit: 0 }
   const mistakes = (): number => tally.failed + (isAll ? 0 : tally.not_pinned)
   if (change.replicationMax !== -1) await warnOfSilentMembers(client)
-  using line = new ProgressLine()
+  using line = new Progress()
   const startedMs = performance.now()
   try {
     for await (const pins of batches(input.items, replicationPinsMax)) {
@@ -60,10 +60,7 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
         if (result === 'failed' && !faultsOfOnePin.includes(fault ?? '')) throw refused(error)
         const before = mistakes()
         add(tally, outcome)
-        if (mistakes() > before && before < shownFailuresMax) {
-          line.clear()
-          noteLine(`flotilla: ${cid}: ${error || 'it is not pinned'}`)
-        }
+        if (mistakes() > before && before < shownFailuresMax) noteLine(`flotilla: ${cid}: ${error || 'it is not pinned'}`)
         if (tally.pins % progressStep !== 0) continue
         const progress = progressText(tally.pins, input.count, performance.now() - startedMs)
         if (!process.stderr.isTTY && tally.pins % loggedStep === 0) noteLine(progress)
@@ -73,7 +70,6 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
   } catch (error) {
     throw withWayOn(error, { done: tally.pins, count: input.count })
   }
-  line.clear()
   if (json) printJson(tally)
   else printLine(summaryOf(tally, options))
   for (const note of notesOf(tally)) noteLine(note)

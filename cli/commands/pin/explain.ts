@@ -7,7 +7,7 @@ import type { PinPlacement } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
-import { ProgressLine, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
+import { Progress, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { noteUnpinnedHint } from './unpinned-hints.ts'
 
 export const pinExplainCommand = command({
@@ -29,7 +29,7 @@ export const pinExplainCommand = command({
     const network = options.network ?? (cids.length === 1 && cids[0] !== '-' && !options.json)
     await forEachItem(input, {
       async call(cid) {
-        using line = new ProgressLine()
+        using line = new Progress()
         if (network) line.show('the members look it up in the IPFS network')
         const placement = await client.explain(cid, network ? { network } : {})
         if (!placement.isPinned) await noteUnpinnedHint(client, cid, input)

@@ -11,7 +11,7 @@ import type { Cid, PinStatus } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
-import { noteLine, ProgressLine, printJson, printLine, printLines } from '../../output.ts'
+import { noteLine, Progress, printJson, printLine, printLines } from '../../output.ts'
 import { describeStatus } from './status.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
@@ -38,12 +38,9 @@ export const pinRecoverCommand = command({
 export async function recoverPins(args: readonly string[], options: CommonOptions): Promise<void> {
   await using input = await inputItems(args, { parseArgument: typedCid, parseList: cidsInFile })
   await using client = connect(options)
-  using checks = new Checks(client)
-  const print = statusPrinter(options)
-  const show = (status: PinStatus, position: number): void => {
-    checks.line.clear()
-    print(status, position)
-  }
+  using line = new Progress({ logMs: loggedProgressMs })
+  const checks = new Checks(client, line)
+  const show = statusPrinter(options)
   if (args.length > 0) {
     const call = async (cid: Cid): Promise<PinStatus> => {
       await withUnpinnedHint(client, checks.run(cid), input)
@@ -60,20 +57,19 @@ export async function recoverPins(args: readonly string[], options: CommonOption
       show(await client.status(cid), position++)
     })
   }
-  checks.line.clear()
   if (checks.hasFailed) throw refused('not every copy was read and found intact')
   if (args.length === 0 && !options.json) printLine(`All copies are intact: ${checks.progress}.`)
 }
 
 /** Runs checks, shows their common progress, and names each failure on stderr. */
-class Checks implements Disposable {
-  readonly line = new ProgressLine()
+class Checks {
   hasFailed = false
   readonly #client: FlotillaClient
   readonly #totals = { copies: 0, bytes: 0 }
-  #loggedMs = performance.now()
+  readonly #line: Progress
 
-  constructor(client: FlotillaClient) {
+  constructor(client: FlotillaClient, line: Progress) {
+    this.#line = line
     this.#client = client
   }
 
@@ -90,24 +86,12 @@ class Checks implements Disposable {
       last = next
       for (const { cid, peer, peerName, error } of next.failures) {
         this.hasFailed = true
-        this.line.clear()
         noteLine(`${cid ?? 'the copies'} on ${peerName || peer}: ${error}`)
         if (cid !== null) await onFailedPin?.(cid)
       }
-      this.#showProgress()
+      this.#line.show(this.progress)
     }
     if (!last.done) throw new ClusterError({ code: 'peer_unreachable', peer: null }, 'the check has ended without a result: run it again')
-  }
-
-  [Symbol.dispose](): void {
-    this.line.clear()
-  }
-
-  #showProgress(): void {
-    this.line.show(this.progress)
-    if (process.stderr.isTTY || performance.now() < this.#loggedMs + loggedProgressMs) return
-    this.#loggedMs = performance.now()
-    noteLine(this.progress)
   }
 }
 

@@ -5,7 +5,7 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Pin } from '../../../src/types.ts'
-import { noteLine, ProgressLine } from '../../output.ts'
+import { noteLine, Progress } from '../../output.ts'
 
 export interface SizedPin extends Pin {
   /** See `PinSize.size`. Absent unless sizes were asked for. */
@@ -24,7 +24,7 @@ export async function* withSizes(client: FlotillaClient, pins: AsyncIterable<Pin
 
 /** The `count` largest pins, the largest first. It warns of pins whose size is unknown, because one of them may be larger. */
 export async function largestOf(pins: AsyncIterable<SizedPin>, count: number): Promise<readonly SizedPin[]> {
-  using line = new ProgressLine()
+  using line = new Progress()
   let largest: readonly SizedPin[] = []
   let [read, unknown] = [0, 0]
   for await (const batch of batches(pins, sizedPinsMax)) {
@@ -34,7 +34,6 @@ export async function largestOf(pins: AsyncIterable<SizedPin>, count: number): P
     unknown += batch.length - known.length
     line.show(`${counted(read, 'pin')} compared`)
   }
-  line.clear()
   if (unknown > 0) noteLine(`${counted(unknown, 'pin')} left out: no holder that answers has a copy, or it is still being measured`)
   return largest
 }

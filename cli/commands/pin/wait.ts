@@ -6,7 +6,7 @@ import { ClusterError } from '../../../src/errors.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Pin, PinOptions, PinProgress } from '../../../src/types.ts'
-import { noteLine, ProgressLines, printJson, printLine } from '../../output.ts'
+import { noteLine, Progress, printJson, printLine } from '../../output.ts'
 import { changedCopies, copyLines, fetchingCopies } from './progress.ts'
 
 /** Time between two lines about a fetch, if there is no terminal. */
@@ -74,24 +74,16 @@ export async function waitForCopies(
 
 /** Shows the progress of each copy: with bars on a terminal, elsewhere with a line for each change of a status, and at intervals. */
 export class CopiesDisplay implements Disposable {
-  readonly #lines = new ProgressLines()
+  readonly #progress = new Progress({ logMs })
   readonly #printed = new Map<string, string>()
-  #loggedMs = performance.now()
 
   show({ copies = [], pinned, wanted }: PinProgress): void {
-    this.#lines.show([`${pinned} of ${wanted} copies`, ...copyLines(copies, process.stderr.columns || 80)])
-    if (process.stderr.isTTY) return
-    for (const line of changedCopies(copies, this.#printed)) noteLine(line)
-    if (performance.now() - this.#loggedMs < logMs) return
-    this.#loggedMs = performance.now()
-    for (const line of fetchingCopies(copies)) noteLine(line)
-  }
-
-  clear(): void {
-    this.#lines[Symbol.dispose]()
+    if (!process.stderr.isTTY) for (const line of changedCopies(copies, this.#printed)) noteLine(line)
+    const lines = [`${pinned} of ${wanted} copies`, ...copyLines(copies, process.stderr.columns || 80)]
+    this.#progress.showLines(lines, fetchingCopies(copies))
   }
 
   [Symbol.dispose](): void {
-    this.clear()
+    this.#progress[Symbol.dispose]()
   }
 }

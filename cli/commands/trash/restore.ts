@@ -1,12 +1,11 @@
 /** Restores the selected requests, and reports each one that is not back with its content. */
 
-import type { Name } from '../../../src/api/names.ts'
 import { type ContentState, type RestoreOutcome, type RestoreResult, restoreOutcomeJson } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { refused } from '../../../src/errors.ts'
 import { isVersion } from '../../../src/pin-requests.ts'
 import { counted } from '../../../src/text/counted.ts'
-import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine } from '../../output.ts'
+import { Failed, incompleteExitCode, noteLine, Progress, printJson, printLine } from '../../output.ts'
 import { restorableNames, undoLines } from '../names/restore.ts'
 import type { Selection } from './selection.ts'
 
@@ -30,7 +29,8 @@ export async function restore(
   selection: Selection,
   { json, expired }: { readonly json: boolean; readonly expired: boolean }
 ): Promise<void> {
-  using report = new RestoreReport({ json })
+  using progress = new Progress()
+  const report = new RestoreReport(progress, { json })
   const labels = new Set<string>()
   try {
     for await (const filter of selection.filters) {
@@ -49,18 +49,20 @@ export async function restore(
     throw error
   }
   if (report.isEmpty) throw refused(nothingSelected(selection))
-  if (labels.size > 0) report.noteRemovedNames((await restorableNames(client)).filter(({ label }) => labels.has(label)))
+  const removed = labels.size > 0 ? (await restorableNames(client)).filter(({ label }) => labels.has(label)) : []
+  for (const line of undoLines(removed)) noteLine(`A removed name stays offline although its pins are restored. ${line}`)
   report.finish()
 }
 
 /** Prints the outcomes as they come, and their summary at the end. */
-class RestoreReport implements Disposable {
+class RestoreReport {
   readonly #counts: Counts = { present: 0, gone: 0, unknown: 0, exists: 0, expired: 0, failed: 0, missing: 0 }
-  readonly #progress = new ProgressLine()
+  readonly #progress: Progress
   readonly #json: boolean
   #total = 0
 
-  constructor({ json }: { readonly json: boolean }) {
+  constructor(progress: Progress, { json }: { readonly json: boolean }) {
+    this.#progress = progress
     this.#json = json
   }
 
@@ -71,16 +73,13 @@ class RestoreReport implements Disposable {
   add(outcome: RestoreOutcome, { showsAll }: { readonly showsAll: boolean }): void {
     const kind = outcome.result === 'restored' ? (outcome.content ?? 'unknown') : outcome.result
     this.#counts[kind]++
-    const isShown = this.#json || showsAll || kind !== 'present'
-    if (isShown) this.#progress.clear()
     if (this.#json) printJson(restoreOutcomeJson.write(outcome))
-    else if (isShown) printLine(lineOf(outcome, kind))
+    else if (showsAll || kind !== 'present') printLine(lineOf(outcome, kind))
     if (++this.#total % 100 === 0)
       this.#progress.show(`${this.#total} done, ${this.#counts.gone + this.#counts.failed} of them gone or failed`)
   }
 
   addMissing(missing: ReadonlySet<string>): void {
-    this.#progress.clear()
     this.#counts.missing += missing.size
     for (const item of missing) {
       const message = `nothing in the trash matches ${item}`
@@ -89,13 +88,7 @@ class RestoreReport implements Disposable {
     }
   }
 
-  noteRemovedNames(names: readonly Name[]): void {
-    this.#progress.clear()
-    for (const line of undoLines(names)) noteLine(`A removed name stays offline although its pins are restored. ${line}`)
-  }
-
   interrupt(): void {
-    this.#progress.clear()
     if (this.#total > 0)
       for (const line of [...summaryOf(this.#counts), 'It was interrupted: the same command restores the rest.']) noteLine(line)
   }
@@ -106,10 +99,6 @@ class RestoreReport implements Disposable {
     const { present, gone, unknown, exists, failed, missing } = this.#counts
     if (present + gone + unknown + exists === 0) throw new Failed()
     if (failed + gone + missing > 0) throw new Failed(undefined, { exitCode: incompleteExitCode })
-  }
-
-  [Symbol.dispose](): void {
-    this.#progress[Symbol.dispose]()
   }
 }
 

@@ -9,7 +9,7 @@ import { counted } from '../../../src/text/counted.ts'
 import { command, group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
 import { connect } from '../../connection.ts'
-import { formatUtc, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { formatUtc, noteLine, Progress, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { nothingSelected, restore } from './restore.ts'
 import { requireExplicit, type Selection, selectionOf, withExplicitFilters, withFilters } from './selection.ts'
 
@@ -72,7 +72,7 @@ const emptyCommand = command({
     await using client = connect(options)
     if (options.dryRun) return noteLine(`This would purge ${describeTotals(await print(selected(client, selection), options))}.`)
     const until = options.yes ? undefined : await confirmedUntil(client, selection)
-    using progress = new ProgressLine()
+    using progress = new Progress()
     let purged = 0
     for await (const filter of selection.filters) {
       const before = purged
@@ -83,7 +83,6 @@ const emptyCommand = command({
         progress.show(`${purged} purged`)
       }
     }
-    progress.clear()
     if (options.json) printJson(purgedJson.write(purged))
     else printLine(`${counted(purged, 'request')} purged`)
   }
@@ -105,7 +104,7 @@ async function* selected(client: FlotillaClient, { filters }: Selection, limit?:
 async function confirmedUntil(client: FlotillaClient, selection: Selection): Promise<number> {
   const totals = new Totals()
   {
-    using progress = new ProgressLine()
+    using progress = new Progress()
     for await (const request of selected(client, selection))
       if (totals.add(request) % rowsMax === 0) progress.show(`${totals.requests} counted`)
   }
