@@ -25,6 +25,7 @@ const owners: readonly (readonly [RegExp, RegExp])[] = [
   [/^(libp2p|@libp2p\/(?!interface$).+|@multiformats\/multiaddr|@noble\/ciphers.*)$/, /^cluster\/net\//],
   [/^(rocksdb|classic-level|abstract-level)$/, /^(cluster\/state\/|cli\/backup\/repository\/local-index\.ts$)/],
   [/^@bufbuild\/protobuf/, /^src\/runtime\/protobuf\.ts$/],
+  [/^modern-tar/, /^cli\/up\/kubo\/download\.ts$/],
   [/^csv-parse/, /^src\/pin-files\/tables\.ts$/],
   [/^(aws4fetch|@rgrove\/parse-xml)$/, /^cli\/backup\/repository\/s3-target\.ts$/],
   [/^ipfs-unixfs-exporter$/, /^cli\/backup\/files\/file-tree\.ts$/],

@@ -1,5 +1,5 @@
 /** Builds Kubo from source, with Go. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtempDisposable, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -20,23 +20,19 @@ const buildMs = 1_500_000
 export async function buildKubo({ say, signal }: { readonly say: (line: string) => void } & Abortable): Promise<string> {
   say(`Building Kubo ${kuboVersion} with Go (some minutes, once) …`)
   const started = performance.now()
-  const folder = await mkdtemp(join(tmpdir(), 'flotilla-kubo-'))
-  const ticker = setInterval(() => say(`… still building, ${Math.round((performance.now() - started) / 1_000)} s`), 15_000)
-  try {
-    // "require" in place of "go get", which needs the list of versions, and not every module proxy has it.
-    await writeFile(
-      join(folder, 'go.mod'),
-      ['module build', 'go 1.27', `require github.com/ipfs/kubo v${kuboVersion}`, ...replaced, ''].join('\n')
-    )
-    await writeFile(join(folder, 'tools.go'), '//go:build tools\npackage tools\nimport _ "github.com/ipfs/kubo/cmd/ipfs"\n')
-    const program = join(folder, 'ipfs')
-    const args = ['build', '-mod=mod', '-o', program, 'github.com/ipfs/kubo/cmd/ipfs']
-    await runProgram('go', args, { as: 'go', cwd: folder, timeoutMs: buildMs, signal })
-    const cached = await cacheKubo(program, { signal })
-    say(`Kubo ${kuboVersion} is in ${cached}`)
-    return cached
-  } finally {
-    clearInterval(ticker)
-    await rm(folder, { recursive: true, force: true })
-  }
+  await using temporary = await mkdtempDisposable(join(tmpdir(), 'flotilla-kubo-'))
+  const folder = temporary.path
+  using _ticker = setInterval(() => say(`… still building, ${Math.round((performance.now() - started) / 1_000)} s`), 15_000)
+  // "require" in place of "go get", which needs the list of versions, and not every module proxy has it.
+  await writeFile(
+    join(folder, 'go.mod'),
+    ['module build', 'go 1.27', `require github.com/ipfs/kubo v${kuboVersion}`, ...replaced, ''].join('\n')
+  )
+  await writeFile(join(folder, 'tools.go'), '//go:build tools\npackage tools\nimport _ "github.com/ipfs/kubo/cmd/ipfs"\n')
+  const program = join(folder, 'ipfs')
+  const args = ['build', '-mod=mod', '-o', program, 'github.com/ipfs/kubo/cmd/ipfs']
+  await runProgram('go', args, { as: 'go', cwd: folder, timeoutMs: buildMs, signal })
+  const cached = await cacheKubo(program, { signal })
+  say(`Kubo ${kuboVersion} is in ${cached}`)
+  return cached
 }
