@@ -3,11 +3,13 @@ import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, open, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { KuboRPCClient } from 'kubo-rpc-client'
 import { applySync } from '../../src/kubo/datastore.ts'
 import { missingSettings } from '../../src/kubo/recommended-settings.ts'
 import { writeAtomically } from '../../src/runtime/files.ts'
+import { put } from '../config/parse.ts'
 import { variablesFor } from './program-variables.ts'
 
 const run = promisify(execFile)
@@ -54,14 +56,7 @@ async function createRepository(binary: string, folder: string): Promise<void> {
 
 /** Sets a key such as `Datastore.HashOnRead` in a configuration of Kubo, and adds the sections that are missing. */
 export function setSetting(config: object, key: string, value: unknown): void {
-  const [name = '', ...rest] = key.split('.')
-  if (rest.length === 0) {
-    Reflect.set(config, name, value)
-    return
-  }
-  const section: object = Reflect.get(config, name) ?? {}
-  Reflect.set(config, name, section)
-  setSetting(section, rest.join('.'), value)
+  put(config as Record<string, unknown>, key.split('.'), value) // Kubo's configuration is a JSON object.
 }
 
 /** A client for the RPC API at a port of this machine. It ignores the trailer `X-Stream-Error`, so callers must check what it returns. */
@@ -74,13 +69,8 @@ export async function kuboClient(rpc: number, headers: Readonly<Record<string, s
 /** Waits until Kubo answers. @returns its peer id */
 export async function kuboIsUp(rpc: number, signal: AbortSignal, headers: Readonly<Record<string, string>> = {}): Promise<string> {
   const kubo = await kuboClient(rpc, headers)
-  for (;;) {
-    signal.throwIfAborted()
-    try {
-      return String((await kubo.id({ signal })).id)
-    } catch {
-      signal.throwIfAborted()
-      await new Promise(resolve => setTimeout(resolve, 100))
-    }
+  for (; ; await sleep(100)) {
+    const answer = await kubo.id({ signal }).catch(() => signal.throwIfAborted())
+    if (answer) return String(answer.id)
   }
 }

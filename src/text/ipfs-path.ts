@@ -104,7 +104,7 @@ function absolutePath(text: string): ContentPath | undefined {
 }
 
 /** As Go's `path.Clean`. Kubo does that before it looks at any segment, so `..` can replace the root and the namespace. */
-function cleanSegments(text: string): readonly string[] {
+export function cleanSegments(text: string): readonly string[] {
   const kept: string[] = []
   for (const segment of text.split('/')) {
     if (segment === '..') kept.pop()

@@ -67,9 +67,8 @@ export function insertEntry(root: Folder, path: string, entry: Folder | Added): 
   const last = names.pop() ?? ''
   let folder = root
   for (const name of names) {
-    const inner = folder.get(name) ?? new Map()
+    const inner = folder.getOrInsert(name, new Map())
     if (!(inner instanceof Map)) throw new RpcError(`"${name}" in "${path}" is a file`)
-    folder.set(name, inner)
     folder = inner
   }
   const present = folder.get(last)

@@ -21,64 +21,45 @@ const storageBytesMax = 100e9
 /** This node has no MFS, so its root is the empty folder. */
 const mfsRoot = { Hash: emptyFolderCid, Size: 0, CumulativeSize: 4, Blocks: 0, Type: 'directory' }
 
-const noKeys: Command = {
-  options: { l: 'flag', 'ipns-base': 'text' },
-  async *run() {
-    yield { Keys: [] }
-  }
-}
+const noKeys = answering({ l: 'flag', 'ipns-base': 'text' }, () => ({ Keys: [] }))
 const noNames: Command = {
   run() {
     throw unsupported('a name that is not of the cluster')
   }
 }
+const offline = { offline: 'flag' } as const
 
 export function commandsOf(parts: NodeParts): Commands {
   const { folder, blocks, neighbours, id, address } = parts
-  const sizes = { options: { 'size-only': 'flag' }, run: () => repositorySize(parts) } as const
+  const sizes = answering({ 'size-only': 'flag' }, () => {
+    const { bytes, blocks } = parts.store.size
+    return { RepoSize: bytes, StorageMax: storageBytesMax, NumObjects: blocks, RepoPath: folder, Version: name }
+  })
+  const cidOf = (call: Call): Promise<CID> => resolve(blocks, call.arg, call.reading)
   return {
     ...pinCommands(parts),
     add: addCommand(parts),
-    id: {
-      async *run() {
-        yield { ID: id, Addresses: [address], AgentVersion: name, Protocols: [] }
-      }
-    },
-    version: {
-      async *run() {
-        yield { Version: `${kuboVersion}-${name}`, Commit: '', Repo: '', System: `${process.arch}/${process.platform}`, Golang: 'none' }
-      }
-    },
+    id: answering({}, () => ({ ID: id, Addresses: [address], AgentVersion: name, Protocols: [] })),
+    version: answering({}, () => ({
+      Version: `${kuboVersion}-${name}`,
+      Commit: '',
+      Repo: '',
+      System: `${process.arch}/${process.platform}`,
+      Golang: 'none'
+    })),
     // The peer asks whether blocks are hashed when they are read, and can be replaced. This node always does both.
-    config: {
-      async *run({ args }) {
-        if (args.join() !== 'Datastore') throw unsupported('the configuration')
-        yield { Key: 'Datastore', Value: { HashOnRead: true, BlockKeyCacheSize: 0 } }
-      }
-    },
+    config: answering({}, ({ args }) => {
+      if (args.join() !== 'Datastore') throw unsupported('the configuration')
+      return { Key: 'Datastore', Value: { HashOnRead: true, BlockKeyCacheSize: 0 } }
+    }),
     // The IPFS proxy looks here for commands that pin. It knows all that this node has.
-    commands: {
-      options: { flags: 'flag' },
-      async *run() {
-        yield { Name: 'ipfs', Subcommands: [] }
-      }
-    },
-    'swarm/connect': {
-      async *run({ args }) {
-        for (const each of args) await neighbours.connect(each)
-        yield { Strings: args.map(each => `connect ${each} success`) }
-      }
-    },
-    'swarm/addrs/listen': {
-      async *run() {
-        yield { Strings: [address] }
-      }
-    },
-    'swarm/peers': {
-      async *run() {
-        yield { Peers: [...(await neighbours.connected())].map(([Peer, Addr]) => ({ Addr, Peer })) }
-      }
-    },
+    commands: answering({ flags: 'flag' }, () => ({ Name: 'ipfs', Subcommands: [] })),
+    'swarm/connect': answering({}, async ({ args }) => {
+      for (const each of args) await neighbours.connect(each)
+      return { Strings: args.map(each => `connect ${each} success`) }
+    }),
+    'swarm/addrs/listen': answering({}, () => ({ Strings: [address] })),
+    'swarm/peers': answering({}, async () => ({ Peers: [...(await neighbours.connected())].map(([Peer, Addr]) => ({ Addr, Peer })) })),
     // The IPFS proxy answers these for the names of the cluster, if the node behind it has the command.
     'key/list': noKeys,
     'key/ls': noKeys,
@@ -86,61 +67,34 @@ export function commandsOf(parts: NodeParts): Commands {
     'name/resolve': noNames,
     // There is no network to ask.
     'routing/findprovs': { options: { 'num-providers': 'text' }, async *run() {} },
-    'diag/sys': {
-      async *run() {
-        const { bavail, blocks, bsize } = await statfs(folder)
-        yield { diskinfo: { free_space: bavail * bsize, total_space: blocks * bsize } }
-      }
-    },
+    'diag/sys': answering({}, async () => {
+      const { bavail, blocks, bsize } = await statfs(folder)
+      return { diskinfo: { free_space: bavail * bsize, total_space: blocks * bsize } }
+    }),
     'repo/stat': sizes,
     'stats/repo': sizes,
     'repo/gc': { options: { 'stream-errors': 'flag', quiet: 'flag', silent: 'flag' }, run: call => collectGarbage(parts, call) },
     cat: {
       options: { offline: 'flag', progress: 'flag' },
       async *run(call) {
-        const entry = await entryOf(blocks, await resolve(blocks, call.arg, call.reading), call.reading)
+        const entry = await entryOf(blocks, await cidOf(call), call.reading)
         if (entry.isFolder) throw new RpcError('this dag node is a directory')
         yield* fileContentOf(blocks, entry, call.reading)
       }
     },
-    resolve: {
-      options: { recursive: 'flag', offline: 'flag' },
-      async *run(call) {
-        yield { Path: `/ipfs/${await resolve(blocks, call.arg, call.reading)}` }
-      }
-    },
-    'dag/resolve': {
-      options: { offline: 'flag' },
-      async *run(call) {
-        yield { Cid: { '/': String(await resolve(blocks, call.arg, call.reading)) }, RemPath: '' }
-      }
-    },
-    'files/stat': {
-      options: { offline: 'flag' },
-      async *run(call) {
-        if (call.arg === '/') return yield mfsRoot
-        const { cid, isFolder, size, cumulativeSize, links } = await entryOf(
-          blocks,
-          await resolve(blocks, call.arg, call.reading),
-          call.reading
-        )
-        const Type = isFolder ? 'directory' : 'file'
-        yield { Hash: String(cid), Size: size, CumulativeSize: cumulativeSize, Blocks: links.length, Type }
-      }
-    },
-    'block/get': {
-      options: { offline: 'flag' },
-      async *run(call) {
-        yield await blocks.read(await resolve(blocks, call.arg, call.reading), call.reading)
-      }
-    },
-    'block/stat': {
-      options: { offline: 'flag', progress: 'flag' },
-      async *run(call) {
-        const cid = await resolve(blocks, call.arg, call.reading)
-        yield { Key: String(cid), Size: (await blocks.read(cid, call.reading)).length }
-      }
-    },
+    resolve: answering({ recursive: 'flag', ...offline }, async call => ({ Path: `/ipfs/${await cidOf(call)}` })),
+    'dag/resolve': answering(offline, async call => ({ Cid: { '/': String(await cidOf(call)) }, RemPath: '' })),
+    'files/stat': answering(offline, async call => {
+      if (call.arg === '/') return mfsRoot
+      const { cid, isFolder, size, cumulativeSize, links } = await entryOf(blocks, await cidOf(call), call.reading)
+      const Type = isFolder ? 'directory' : 'file'
+      return { Hash: String(cid), Size: size, CumulativeSize: cumulativeSize, Blocks: links.length, Type }
+    }),
+    'block/get': answering(offline, async call => blocks.read(await cidOf(call), call.reading)),
+    'block/stat': answering({ ...offline, progress: 'flag' }, async call => {
+      const cid = await cidOf(call)
+      return { Key: String(cid), Size: (await blocks.read(cid, call.reading)).length }
+    }),
     'block/rm': { options: { force: 'flag' }, run: call => removeBlocks(parts, call) },
     'dag/get': { options: { offline: 'flag' }, run: call => showNode(parts, call) },
     'dag/stat': { options: { offline: 'flag', progress: 'flag' }, run: call => statGraph(parts, call) },
@@ -151,9 +105,14 @@ export function commandsOf(parts: NodeParts): Commands {
   }
 }
 
-async function* repositorySize({ folder, store }: NodeParts): AsyncGenerator {
-  const { bytes, blocks } = store.size
-  yield { RepoSize: bytes, StorageMax: storageBytesMax, NumObjects: blocks, RepoPath: folder, Version: name }
+/** A command whose answer is a single value. */
+function answering(options: NonNullable<Command['options']>, answer: (call: Call) => unknown): Command {
+  return {
+    options,
+    async *run(call) {
+      yield await answer(call)
+    }
+  }
 }
 
 /** Removes all blocks that belong to no pin and to no running call. If a pin is incomplete, it fails and removes nothing. */
@@ -190,7 +149,7 @@ async function* showNode({ blocks }: NodeParts, call: Call): AsyncGenerator {
   const block = await blocks.read(cid, call.reading)
   if (cid.code !== dagPbCode) throw unsupported('"ipfs dag get" of this codec')
   const { Data, Links } = decode(block)
-  const bytes = Data && Buffer.from(Data).toString('base64').replace(/=+$/, '')
+  const bytes = Data && Data.toBase64({ omitPadding: true })
   yield { Data: Data && { '/': { bytes } }, Links: Links.map(({ Hash, Name, Tsize }) => ({ Hash: { '/': String(Hash) }, Name, Tsize })) }
 }
 

@@ -66,10 +66,13 @@ export async function resolve(blocks: NodeBlocks, path: string, options: ReadOpt
   if (parsed.namespace === 'ipns') throw unsupported('IPNS')
   let cid = CID.decode(cidBytes(parsed.root))
   for (const name of parsed.segments) {
-    const { isFolder, links } = await entryOf(blocks, cid, options)
-    const link = isFolder ? links.find(({ Name }) => Name === name) : undefined
-    if (link === undefined) throw new RpcError(`no link named "${name}" under ${cid}`)
-    cid = link.Hash
+    const child = childOf(await entryOf(blocks, cid, options), name)
+    if (child === undefined) throw new RpcError(`no link named "${name}" under ${cid}`)
+    cid = child
   }
   return cid
+}
+
+export function childOf({ isFolder, links }: Entry, name: string): CID | undefined {
+  return isFolder ? links.find(({ Name }) => Name === name)?.Hash : undefined
 }

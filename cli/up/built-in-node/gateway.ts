@@ -5,7 +5,7 @@ import { extname } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { messageOf } from '../../../src/errors.ts'
 import type { NodeBlocks } from './blocks.ts'
-import { type Entry, entryOf, fileContentOf, resolve } from './files.ts'
+import { childOf, type Entry, entryOf, fileContentOf, resolve } from './files.ts'
 import { unsupported } from './rpc-error.ts'
 
 /** Those that browsers insist on, or do not find out by themselves. */
@@ -91,10 +91,6 @@ async function show(blocks: NodeBlocks, { method, url = '', headers }: IncomingM
     for await (const piece of fileContentOf(blocks, entry, { start, end, signal }))
       if (!response.write(piece)) await once(response, 'drain', { signal })
   response.end()
-}
-
-function childOf({ isFolder, links }: Entry, name: string): CID | undefined {
-  return isFolder ? links.find(({ Name }) => Name === name)?.Hash : undefined
 }
 
 /** One range, as players of videos ask for it. Several are answered with the whole file. `end` is exclusive. */

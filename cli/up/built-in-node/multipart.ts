@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import { setImmediate } from 'node:timers/promises'
 import { Dicer } from '@fastify/busboy'
+import { cleanSegments } from '../../../src/text/ipfs-path.ts'
 import { RpcError } from './rpc-error.ts'
 
 export interface Part {
@@ -96,22 +97,12 @@ class PartReader {
   }
 }
 
-/** Clients write names as in a query: a space is `+` or `%20`. */
+/** Clients write names as in a query: a space is `+` or `%20`. Kubo resolves `.` and `..`, and drops slashes at the ends. */
 function nameIn(disposition: string): string {
   const [, name = ''] = /filename="([^"]*)"/i.exec(disposition) ?? []
   try {
-    return cleaned(decodeURIComponent(name.replaceAll('+', ' ')))
+    return cleanSegments(decodeURIComponent(name.replaceAll('+', ' '))).join('/')
   } catch {
     throw new RpcError(`invalid file name ${name}`, 400)
   }
-}
-
-/** Without `.`, `..` and slashes at the ends, as Kubo does it. */
-function cleaned(path: string): string {
-  const names: string[] = []
-  for (const name of path.split('/')) {
-    if (name === '..') names.pop()
-    else if (name !== '' && name !== '.') names.push(name)
-  }
-  return names.join('/')
 }

@@ -6,9 +6,11 @@
  */
 import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
-import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CID } from 'multiformats/cid'
+import { readBytesIfExists, syncFolder } from '../../../src/runtime/files.ts'
+import { Semaphore } from '../../../src/runtime/semaphore.ts'
 import { isBlockOf, rawCode } from './hashes.ts'
 
 export interface NodePin {
@@ -28,7 +30,7 @@ export class Store {
   /** Blocks whose files are being removed. */
   readonly #leaving = new Map<string, Promise<void>>()
   /** Changes of pins happen one after the other, so that the disk and `#pins` agree. */
-  #lastChange: Promise<void> = Promise.resolve()
+  readonly #pinChanges = new Semaphore(1)
 
   private constructor(folder: string) {
     this.#folder = folder
@@ -79,10 +81,7 @@ export class Store {
   async read(cid: CID): Promise<Uint8Array | undefined> {
     const name = this.#touch(cid)
     if (!this.#sizes.has(name)) return undefined
-    const bytes = await readFile(this.#at('blocks', name)).catch(error => {
-      if (error.code !== 'ENOENT') throw error
-      return undefined
-    })
+    const bytes = await readBytesIfExists(this.#at('blocks', name))
     return bytes && isBlockOf(cid, bytes) ? bytes : undefined
   }
 
@@ -95,20 +94,18 @@ export class Store {
   }
 
   /** All blocks of the pin must be here. */
-  pin(cid: CID, pin: NodePin): Promise<void> {
-    return this.#change(async () => {
-      await this.#sync('blocks')
-      await this.#write(['pins', String(cid)], JSON.stringify(pin))
-      await this.#sync('pins')
-      this.#pins.set(String(cid), pin)
-    })
+  async pin(cid: CID, pin: NodePin): Promise<void> {
+    using _turn = await this.#pinChanges.acquire()
+    await syncFolder(this.#at('blocks'))
+    await this.#write(['pins', String(cid)], JSON.stringify(pin))
+    await syncFolder(this.#at('pins'))
+    this.#pins.set(String(cid), pin)
   }
 
-  unpin(cid: CID): Promise<void> {
-    return this.#change(async () => {
-      await rm(this.#at('pins', String(cid)), { force: true })
-      this.#pins.delete(String(cid))
-    })
+  async unpin(cid: CID): Promise<void> {
+    using _turn = await this.#pinChanges.acquire()
+    await rm(this.#at('pins', String(cid)), { force: true })
+    this.#pins.delete(String(cid))
   }
 
   /** Removes all blocks that are not held. The caller must have called `hold()`, and then read every block that a pin needs. */
@@ -142,21 +139,9 @@ export class Store {
     this.#sizes.set(name, bytes)
   }
 
-  #change(change: () => Promise<void>): Promise<void> {
-    const changed = this.#lastChange.then(change)
-    this.#lastChange = changed.catch(() => {})
-    return changed
-  }
-
   async #write(path: string[], content: string | Uint8Array): Promise<void> {
     const fresh = this.#at('new', randomBytes(8).toString('hex'))
     await writeFile(fresh, content, { flush: true })
     await rename(fresh, this.#at(...path))
-  }
-
-  /** Syncs a directory, which makes the names of new files durable. */
-  async #sync(folder: string): Promise<void> {
-    await using handle = await open(this.#at(folder))
-    await handle.sync()
   }
 }

@@ -8,6 +8,7 @@ import { CID } from 'multiformats/cid'
 import { cannotStart, messageOf } from '../../../src/errors.ts'
 import { requestOnce } from '../../../src/request-once.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
+import { inParallel } from '../../../src/runtime/pool.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { exists } from '../../folder/peer-folder.ts'
 import { sizeOrDash } from '../../output.ts'
@@ -72,8 +73,7 @@ async function moveOne(layout: PeerLayout, { say, signal }: MigrationOptions): P
     })
     if (!cid.equals(stored)) throw new Error(`Kubo has stored block ${cid} as ${stored}`)
   }
-  const cids = store.blocks
-  for (let at = 0; at < cids.length; at += parallelPuts) await Promise.all(cids.slice(at, at + parallelPuts).map(put))
+  await inParallel(store.blocks, put, { concurrency: parallelPuts })
   let isComplete = true
   for (const [cid, { mode, name }] of store.pins) {
     try {
