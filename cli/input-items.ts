@@ -2,7 +2,7 @@
  * The items that a command works on: its arguments, and for `-` a list on stdin. The list is validated completely before anything is done,
  * so a bad last line changes nothing. It is never held in memory.
  */
-import { ClusterError, invalid, isFault } from '../src/errors.ts'
+import { ClusterError, invalid, isFault, refused } from '../src/errors.ts'
 import type { ListOptions } from '../src/pin-files/pin-files.ts'
 import { counted } from '../src/text/counted.ts'
 import { noteLine, printJson } from './output.ts'
@@ -111,11 +111,7 @@ export async function forEachItem<Item, Result>(
     if (inFlight.length >= (isList ? callsMax : 1)) await finish(inFlight.shift() as (typeof inFlight)[number]) // it is not empty
   }
   for (const result of inFlight) await finish(result)
-  if (failed > 0)
-    throw new ClusterError(
-      { code: 'refused' },
-      `${failed} of ${counted(count, 'item')} failed${failed < count ? ', the others are done' : ''}`
-    )
+  if (failed > 0) throw refused(`${failed} of ${counted(count, 'item')} failed${failed < count ? ', the others are done' : ''}`)
 }
 
 const itemErrors = ['invalid', 'refused', 'not_pinned', 'conflict', 'kubo_error', 'pin_failed', 'timeout'] as const

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline, type Readable } from 'node:stream'
 import { constants, createGunzip, createGzip } from 'node:zlib'
-import { ClusterError, invalid, messageOf } from '../src/errors.ts'
+import { invalid, messageOf, refused } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
 import { Progress, sizeOrDash } from './output.ts'
 
@@ -53,7 +53,7 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
   } catch (error) {
     if (diskFaultOf(error) !== 'full') throw error
     const way = 'set TMPDIR to a folder with more free space'
-    throw new ClusterError({ code: 'refused' }, `the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, {
+    throw refused(`the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, {
       cause: error
     })
   }
@@ -86,7 +86,7 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
 async function unnamedFile(): Promise<FileHandle> {
   const path = join(tmpdir(), `flotilla-input-${randomBytes(8).toString('hex')}`)
   const handle = await open(path, 'wx+', 0o600).catch(error => {
-    throw new ClusterError({ code: 'refused' }, `the input cannot be stored in ${tmpdir()}: ${messageOf(error)}`, { cause: error })
+    throw refused(`the input cannot be stored in ${tmpdir()}: ${messageOf(error)}`, error)
   })
   await rm(path)
   return handle

@@ -74,8 +74,18 @@ export function invalid(message: string, cause?: unknown): ClusterError {
   return new ClusterError({ code: 'invalid' }, message, cause === undefined ? {} : { cause })
 }
 
-export function refused(message: string): ClusterError {
-  return new ClusterError({ code: 'refused' }, message)
+export function refused(message: string, cause?: unknown): ClusterError {
+  return new ClusterError({ code: 'refused' }, message, cause === undefined ? {} : { cause })
+}
+
+/** The error for a server that does not answer as it should, and whose peer id is unknown. */
+export function peerUnreachable(message: string, cause?: unknown): ClusterError {
+  return new ClusterError({ code: 'peer_unreachable', peer: null }, message, cause === undefined ? {} : { cause })
+}
+
+/** Returns the same fault with another message. Any other error is a bug, and is returned as it is. */
+export function reworded(error: unknown, reword: (message: string) => string): unknown {
+  return error instanceof ClusterError ? new ClusterError(error.fault, reword(error.message), { cause: error }) : error
 }
 
 export function cannotStart(message: string, cause?: unknown): ClusterError {

@@ -6,6 +6,7 @@
  * The *base request* has an empty key. It is what a caller without a prefix pins, and the pin has its name, metadata and expiry.
  */
 
+import { tryParse } from './errors.ts'
 import { areValidFactors } from './policy.ts'
 import type { Moment } from './text/moment.ts'
 import { formatTime, parseTime } from './text/time.ts'
@@ -219,11 +220,7 @@ export function requestIn(key: string, value: string, pin: Replication, marked: 
 
 /** Empty for a hand-written entry that is no JSON object. */
 function fieldsIn(value: string | undefined): Partial<Record<string, unknown>> {
-  try {
-    return (value && JSON.parse(value)) || {}
-  } catch {
-    return {}
-  }
+  return (value && tryParse(() => JSON.parse(value))) || {}
 }
 
 function timeIn(value: unknown): number | undefined {

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { privateKeyJson } from '../../src/api/backup.ts'
 import type { Json } from '../../src/api/json/fields.ts'
 import { record } from '../../src/api/json/values.ts'
-import { invalid } from '../../src/errors.ts'
+import { invalid, tryParse } from '../../src/errors.ts'
 import type { Secret } from '../../src/secret.ts'
 
 /** By IPNS name. */
@@ -52,15 +52,9 @@ export async function tryOpenKeys(sealed: Json, passphrase: Secret<string>): Pro
   if (read === undefined) throw invalid('the keys in this backup are damaged: restore another snapshot, or give --without-keys')
   const decipher = createDecipheriv('aes-256-gcm', await derive(passphrase, read), read.nonce, { authTagLength: tagBytes })
   decipher.setAuthTag(read.data.subarray(-tagBytes))
-  try {
-    return keysJson.read(
-      JSON.parse(Buffer.concat([decipher.update(read.data.subarray(0, -tagBytes)), decipher.final()]).toString()),
-      'keys'
-    )
-  } catch {
-    // The error is dropped, because that of the JSON parser would quote keys.
-    return undefined
-  }
+  const decrypt = (): string => Buffer.concat([decipher.update(read.data.subarray(0, -tagBytes)), decipher.final()]).toString()
+  // The error is dropped, because that of the JSON parser would quote keys.
+  return tryParse(() => keysJson.read(JSON.parse(decrypt()), 'keys'))
 }
 
 function derive(passphrase: Secret<string>, { n, r, p, salt }: typeof cost & { readonly salt: Uint8Array }): Promise<Buffer> {

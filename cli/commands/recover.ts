@@ -3,7 +3,7 @@
  * help does not show this.
  */
 
-import { ClusterError, invalid } from '../../src/errors.ts'
+import { invalid, refused } from '../../src/errors.ts'
 import { command } from '../command.ts'
 import { contentsToJson, describeContents } from '../folder/folder-contents.ts'
 import { openStopped } from '../folder/stopped-folder.ts'
@@ -42,10 +42,8 @@ export const recoverCommand = command({
       printLine(`  flotilla recover --accept-data-loss ${position}`)
       return
     }
-    if (acceptDataLoss !== position) {
-      const message = `the last entry of this folder is ${position}, not ${acceptDataLoss}: check that this is the folder you mean`
-      throw new ClusterError({ code: 'refused' }, message)
-    }
+    if (acceptDataLoss !== position)
+      throw refused(`the last entry of this folder is ${position}, not ${acceptDataLoss}: check that this is the folder you mean`)
     await stopped.peer.recover()
     const after = await stopped.peer.contents()
     if (json) return printJson(contentsToJson(after))

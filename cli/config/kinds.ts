@@ -70,12 +70,18 @@ export function orWord<T extends boolean | number, const Word extends string>(ki
   }
 }
 
-export function integer({ least, most }: { least?: number; most?: number } = {}): Kind<number> {
-  return numeric(`a whole number${rangeOf(least, most)}`, value => Number.isSafeInteger(value) && isWithin(value, { least, most }))
+interface Range {
+  readonly least?: number
+  /** A range with an upper limit must have a lower one too. */
+readonly most?: number
 }
 
-export function decimal({ least, most }: { least?: number; most?: number } = {}): Kind<number> {
-  return numeric(`a number${rangeOf(least, most)}`, value => Number.isFinite(value) && isWithin(value, { least, most }))
+export function integer(range: Range = {}): Kind<number> {
+  return numeric('a whole number', Number.isSafeInteger, range)
+}
+
+export function decimal(range: Range): Kind<number> {
+  return numeric('a number', Number.isFinite, range)
 }
 
 /** Reads durations as Go writes them, and days and weeks. @returns a type in milliseconds, by default at most what a timer takes */
@@ -343,22 +349,15 @@ function list<T extends string>(
   }
 }
 
-function numeric(expected: string, fits: (value: number) => boolean): Kind<number> {
+function numeric(noun: string, isOfKind: (value: number) => boolean, { least = -Infinity, most = Infinity }: Range): Kind<number> {
+const range = most < Infinity ? ` from ${least} to ${most}` : least > -Infinity ? `, ${least} or more` : ''
+  const fits = (value: number): boolean => isOfKind(value) && value >= least && value <= most
   return {
-    expected,
+    expected: `${noun}${range}`,
     fromJson: value => (typeof value === 'number' && fits(value) ? value : undefined),
     fromText: value => (/^\s*[+-]?\d+(\.\d+)?\s*$/.test(value) && fits(Number(value)) ? Number(value) : undefined),
     toJson: value => value
   }
-}
-
-function isWithin(value: number, { least = -Infinity, most = Infinity }: { least?: number | undefined; most?: number | undefined }) {
-  return value >= least && value <= most
-}
-
-function rangeOf(least: number | undefined, most: number | undefined): string {
-  if (least !== undefined && most !== undefined) return ` from ${least} to ${most}`
-  return least !== undefined ? `, ${least} or more` : most !== undefined ? `, ${most} or less` : ''
 }
 
 function httpAddressOf(value: string): Multiaddr | undefined {
@@ -410,8 +409,8 @@ function accessRulesOf(value: unknown): Secret<Readonly<Record<string, AccessRul
     if (!isRecord(rule) || Object.keys(rule).some(key => key !== 'AuthSecret' && key !== 'AllowedPaths')) return undefined
     const { AuthSecret: secret, AllowedPaths: paths } = rule
     if (typeof secret !== 'string' || !/^(?:bearer:.|basic:.*:|(?:Bearer|Basic) .)/s.test(secret)) return undefined
-    if (!isTexts(paths) || !(paths as readonly string[]).some(path => path !== '')) return undefined
-    rules.push([name, { secret, paths: (paths as readonly string[]).filter(path => path !== '') }])
+    if (!isTexts(paths) || !paths.some(path => path !== '')) return undefined
+    rules.push([name, { secret, paths: paths.filter(path => path !== '') }])
   }
   return rules.length === 0 ? undefined : new Secret(Object.fromEntries(rules))
 }
@@ -502,7 +501,7 @@ function isTextPair(pair: readonly [string, unknown]): pair is readonly [string,
   return typeof pair[1] === 'string'
 }
 
-function isTexts(value: unknown): boolean {
+function isTexts(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every(item => typeof item === 'string')
 }
 
@@ -510,13 +509,8 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-function passes(check: () => void): boolean {
-  return (
-    tryParse(() => {
-      check()
-      return true
-    }) === true
-  )
+function passes(check: () => unknown): boolean {
+  return tryParse(() => check() ?? true) !== undefined
 }
 
 /** A text in an error, at most 80 characters of it, and without the logins of addresses. */

@@ -11,7 +11,7 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { link, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { ClusterError, cannotStart } from '../../src/errors.ts'
+import { ClusterError, cannotStart, tryParse } from '../../src/errors.ts'
 import { reasonOfWrite } from '../../src/runtime/disk-fault.ts'
 import { readIfExists } from '../../src/runtime/files.ts'
 import { codeOf } from '../files.ts'
@@ -152,11 +152,7 @@ function isAlive(pid: number): boolean {
 function isZombie(pid: number): boolean {
   const isOver = (fields: readonly string[] | undefined) => /^[ZX]$/.test(fields?.[0] ?? '')
   if (!isOver(statusOf(`${pid}`))) return false
-  try {
-    return readdirSync(`/proc/${pid}/task`).every(thread => isOver(statusOf(`${pid}/task/${thread}`) ?? ['X']))
-  } catch {
-    return false
-  }
+  return tryParse(() => readdirSync(`/proc/${pid}/task`))?.every(thread => isOver(statusOf(`${pid}/task/${thread}`) ?? ['X'])) ?? false
 }
 
 function ticksOf(pid: number): string | undefined {
@@ -177,11 +173,7 @@ function presentBoot(): string | undefined {
 }
 
 function textOf(file: string): string | undefined {
-  try {
-    return readFileSync(file, 'utf8')
-  } catch {
-    return undefined
-  }
+  return tryParse(() => readFileSync(file, 'utf8'))
 }
 
 const reasons: Readonly<Record<string, string>> = {

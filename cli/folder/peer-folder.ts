@@ -2,7 +2,7 @@
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createIdentity, loadIdentity, type PeerIdentity, parseIdentity, writeIdentity } from '../../cluster/net/identity.ts'
-import { cannotStart, messageOf } from '../../src/errors.ts'
+import { cannotStart, messageOf, tryParse } from '../../src/errors.ts'
 import type { ConfigChanges } from '../config/config.ts'
 import { environment, textIn, type Variables } from '../config/environment.ts'
 import { configFileOf, readText, withValuesOfFiles, writeConfig } from '../config/file.ts'
@@ -87,14 +87,9 @@ async function storedIdentity(folder: string): Promise<PeerIdentity> {
  */
 async function formerIdentity(folder: string): Promise<PeerIdentity | undefined> {
   const file = configFileOf(folder)
-  let cluster: { readonly id?: unknown; readonly private_key?: unknown } | undefined
-  try {
-    cluster = JSON.parse(await readText(file)).cluster
-  } catch {
-    // Errors in the file are reported when it is loaded.
-    return undefined
-  }
-  const { id, private_key } = cluster ?? {}
+  // Errors in the file are reported when it is loaded.
+  const text = await readText(file).catch(() => '')
+  const { id, private_key }: { readonly id?: unknown; readonly private_key?: unknown } = tryParse(() => JSON.parse(text).cluster) ?? {}
   return id && private_key
     ? parseIdentity(JSON.stringify({ id, private_key }), `cluster.id with cluster.private_key in ${file}`)
     : undefined

@@ -6,7 +6,7 @@
 import { constants } from 'node:fs'
 import { open, readlink, realpath, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
-import { ClusterError, invalid, messageOf } from '../../src/errors.ts'
+import { ClusterError, invalid, messageOf, refused } from '../../src/errors.ts'
 import { writeAtomically } from '../../src/runtime/files.ts'
 
 /** Writes all `bytes`. */
@@ -43,11 +43,7 @@ async function* unlessEmpty(bytes: AsyncIterable<Uint8Array>, file: string): Asy
     length += chunk.length
     yield chunk
   }
-  if (length === 0)
-    throw new ClusterError(
-      { code: 'refused' },
-      `there are no pins to export, so ${file} was not replaced: remove it first, or name another file`
-    )
+  if (length === 0) throw refused(`there are no pins to export, so ${file} was not replaced: remove it first, or name another file`)
 }
 
 /** The target of a symbolic link to a missing file; `file` itself if it is not a link. */
@@ -69,5 +65,5 @@ async function writeInto(file: string, bytes: AsyncIterable<Uint8Array>): Promis
 }
 
 function cannotWrite(file: string, error: unknown): ClusterError {
-  return new ClusterError({ code: 'refused' }, `cannot write to ${file}: ${messageOf(error)}`, { cause: error })
+  return refused(`cannot write to ${file}: ${messageOf(error)}`, error)
 }

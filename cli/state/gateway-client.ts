@@ -2,7 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { emptyCid } from '../../src/blocks/cids.ts'
-import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
+import { ClusterError, invalid, messageOf, peerUnreachable, tryParse } from '../../src/errors.ts'
 import { backoffAfter } from '../../src/runtime/backoff.ts'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
@@ -92,7 +92,7 @@ export class GatewayClient implements AsyncDisposable {
    */
   async get(cid: Cid, request: GatewayRequest): Promise<GatewayAnswer> {
     for (;;) {
-      if (this.givenUp !== undefined) throw new ClusterError({ code: 'peer_unreachable', peer: null }, this.givenUp)
+      if (this.givenUp !== undefined) throw peerUnreachable(this.givenUp)
       const pause = this.#pause
       const waitMs = pause.untilMs - this.#clock.monotonicMs()
       if (waitMs > 0) await this.sleep(waitMs, request)

@@ -1,8 +1,4 @@
-/**
- * Reads all pins of a pinning service, page by page, as bytes for `pin-files.ts`.
- * @see https://ipfs.github.io/pinning-services-api-spec/
- */
-import { ClusterError } from '../../src/errors.ts'
+import { peerUnreachable } from '../../src/errors.ts'
 
 /** An answer to `GET /pins`. */
 export interface HostedPage {
@@ -46,9 +42,5 @@ export async function* hostedPins(
     // Pages are divided by time. They overlap by a millisecond, because several pins can have the same timestamp.
     before = new Date(Date.parse(oldest.created) + 1).toISOString()
   }
-  if (received < expected)
-    throw new ClusterError(
-      { code: 'peer_unreachable', peer: null },
-      `the service listed ${received} of its ${expected} pins: run the command again`
-    )
+  if (received < expected) throw peerUnreachable(`the service listed ${received} of its ${expected} pins: run the command again`)
 }

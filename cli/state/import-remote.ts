@@ -1,7 +1,7 @@
 /** Reads the pins of another cluster, of a Kubo or of a pinning service, as bytes for `pin-files.ts`. Changes nothing there. */
 
 import { streamErrorTrailer, trailerLineHeader } from '../../src/api/json/fault.ts'
-import { ClusterError, invalid, messageOf, tryParse } from '../../src/errors.ts'
+import { ClusterError, invalid, messageOf, peerUnreachable, refused, tryParse } from '../../src/errors.ts'
 import { withoutTrailerLine } from '../../src/pin-files/lines.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { kuboAddress } from '../../src/text/address.ts'
@@ -49,8 +49,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
       const page = await documentOf(reply)
       if (isHostedPage(page)) return page
       const answer = `GET /pins answers ${statusText(reply.statusCode)}${reasonIn(page)}`
-      if (progress !== '')
-        throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${server} broke off after ${progress}: ${answer}`)
+      if (progress !== '') throw peerUnreachable(`the list of ${server} broke off after ${progress}: ${answer}`)
       // A Kubo that refuses the login cannot be recognised as a Kubo.
       if (wasRefused) throw unauthorized(server)
       throw invalid(
@@ -64,7 +63,7 @@ export async function* remotePins(address: string, secret: string | undefined): 
     })
   } catch (error) {
     if (error instanceof ClusterError) throw error
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${server} cannot be read: ${messageOf(error)}`, { cause: error })
+    throw peerUnreachable(`${server} cannot be read: ${messageOf(error)}`, error)
   }
 }
 
@@ -112,7 +111,7 @@ async function* bytesOf(
   if (reply.statusCode === 204) return
   if (reply.statusCode !== 200) {
     const text = await reply.body.text()
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${server} answers ${reply.statusCode}: ${text.trim().slice(0, 300)}`)
+    throw peerUnreachable(`${server} answers ${reply.statusCode}: ${text.trim().slice(0, 300)}`)
   }
   // Without trailers, a content length or the end of a JSON array shows that the list is complete. ipfs-cluster before 1.0 relies on that.
   let showsItsEnd = reply.headers['content-length'] !== undefined
@@ -125,10 +124,10 @@ async function* bytesOf(
   // Kubo sends this trailer only if the list has failed, a cluster always.
   if (isOfCluster && trailers[streamErrorTrailer] === undefined && !showsItsEnd) {
     const message = `the list of ${server} may be incomplete: it came without the trailers that mark its end. Connect without a proxy, or upgrade the server`
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, message)
+    throw peerUnreachable(message)
   }
   const failure = [trailers[streamErrorTrailer] ?? []].flat().filter(Boolean).join('; ')
-  if (failure !== '') throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the list of ${server} broke off: ${failure}`)
+  if (failure !== '') throw peerUnreachable(`the list of ${server} broke off: ${failure}`)
 }
 
 /** Passes the bytes through, and gives the start of the first chunk to `onStart`. */
@@ -146,7 +145,7 @@ async function* observed(
 
 function unauthorized(server: string): ClusterError {
   // The code `unauthorized` is for the peer that the command talks to, and would suggest the wrong password.
-  return new ClusterError({ code: 'refused' }, `${server} wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token`)
+  return refused(`${server} wants a password: set FLOTILLA_FROM_AUTH=user:password, or to the token`)
 }
 
 function kindOf(secret: string): string {

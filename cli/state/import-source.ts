@@ -1,8 +1,4 @@
-/**
- * The source of an import: a file, a pipe, or a list from the network. It is read twice: first to check it, so that a mistake in the last
- * line is found before any pin is agreed.
- */
-import { ClusterError } from '../../src/errors.ts'
+import { reworded } from '../../src/errors.ts'
 import { type PinFileNotes, pinsInFile } from '../../src/pin-files/pin-files.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Cid, Pin } from '../../src/types.ts'
@@ -60,8 +56,7 @@ async function readThrough(stored: StoredInput, name: string): Promise<SourceNot
       if (++pins % 10_000 === 0) line.show(`${Math.floor((100 * bytesRead()) / stored.bytes)}%, ${counted(pins, 'pin')} read`)
     }
   } catch (error) {
-    if (!(error instanceof ClusterError)) throw error
-    throw new ClusterError(error.fault, `${name}: ${error.message}; nothing was imported`, { cause: error })
+    throw reworded(error, message => `${name}: ${message}; nothing was imported`)
   }
   return { ...notes, pins, expired, expiredFirst, expiring, expiringFirst }
 }

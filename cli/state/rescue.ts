@@ -5,7 +5,7 @@
 
 import { missingBlockJson } from '../../src/api/json/blocks.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { peerUnreachable, reworded } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { ImportOptions, Pin } from '../../src/types.ts'
@@ -32,7 +32,7 @@ export class Rescue implements AsyncDisposable {
     const reasons = await Promise.all(this.#gateways.map(gateway => gateway.probe()))
     if (reasons.every(reason => reason !== undefined)) {
       const all = this.#gateways.map(({ name }, at) => `${name} cannot be used: ${reasons[at]}`)
-      throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${all.join('; ')}; nothing was imported`)
+      throw peerUnreachable(`${all.join('; ')}; nothing was imported`)
     }
     for (const [at, reason] of reasons.entries()) if (reason !== undefined) this.#gateways[at]?.giveUp(reason)
   }
@@ -64,9 +64,7 @@ export class Rescue implements AsyncDisposable {
         if (kind === 'incomplete') this.#list(filled, json)
       }
     } catch (error) {
-      if (!(error instanceof ClusterError)) throw error
-      const message = `${error.message} (after ${counted(tally.pins, 'pin')}: solve the problem and run it again to resume)`
-      throw new ClusterError(error.fault, message, { cause: error })
+      throw reworded(error, message => `${message} (after ${counted(tally.pins, 'pin')}: solve the problem and run it again to resume)`)
     }
     const expired = tally.expired > 0 ? `, ${tally.expired} expired` : ''
     const summary = `${counted(tally.pins, 'pin')}: ${tally.whole} whole, ${tally.incomplete} not whole${expired}; ${fetched()}`

@@ -2,7 +2,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
-import { ClusterError } from '../../src/errors.ts'
+import { peerUnreachable } from '../../src/errors.ts'
 import { backoffAfter } from '../../src/runtime/backoff.ts'
 
 interface Reply {
@@ -43,10 +43,7 @@ export async function withRetries<R extends Reply>(
     if (attempt === attemptsMax || waitMs > retryAfterMsMax) {
       const why =
         waitMs > retryAfterMsMax ? `and asks to wait ${Math.ceil(waitMs / 60_000)} minutes` : `to ${attemptsMax} attempts in a row`
-      throw new ClusterError(
-        { code: 'peer_unreachable', peer: null },
-        `${server} answers ${statusText(status)} ${why}: nothing was imported, run the command again later`
-      )
+      throw peerUnreachable(`${server} answers ${statusText(status)} ${why}: nothing was imported, run the command again later`)
     }
     onWait(status, waitMs)
     await sleep(waitMs)

@@ -6,7 +6,7 @@
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
-import { ClusterError, isFault } from '../../src/errors.ts'
+import { ClusterError, isFault, reworded } from '../../src/errors.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Pin, StateExport } from '../../src/types.ts'
@@ -59,7 +59,7 @@ const exportCommand = command({
     await using client = connect(options)
     const exported = await client.exportState({ consistency: options.consistency }).catch(error => {
       if (options.consistency === 'local' || !(isFault(error, 'no_leader') || isFault(error, 'timeout'))) throw error
-      throw new ClusterError(error.fault, `${error.message}. "--consistency local" exports what this peer has`, { cause: error })
+      throw reworded(error, message => `${message}. "--consistency local" exports what this peer has`)
     })
     await write(exported, { ...options, target })
     const lacking = await lackingInExport(client)

@@ -3,7 +3,7 @@
  * Takes linear time. The list of `ipfs pin ls --enc=json` is one object with all pins, which may be larger than the memory: each of its pins
  * becomes a document.
  */
-import { ClusterError } from '../errors.ts'
+import { ClusterError, tryParse } from '../errors.ts'
 import { syntaxErrorPosition } from './json-syntax-error.ts'
 import { lineBytesMax } from './lines.ts'
 
@@ -70,12 +70,7 @@ export class JsonDocuments {
   #simple(text: string): unknown {
     const trimmed = text.trim()
     const end = this.#listLine > 0 && trimmed.endsWith(',') ? -1 : undefined
-    if (!trimmed.startsWith('{')) return undefined
-    try {
-      return JSON.parse(end === undefined ? trimmed : trimmed.slice(0, end))
-    } catch {
-      return undefined
-    }
+    return trimmed.startsWith('{') ? tryParse(() => JSON.parse(trimmed.slice(0, end))) : undefined
   }
 
   #cut(text: string, line: number): JsonDocument[] {

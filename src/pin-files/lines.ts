@@ -17,7 +17,19 @@ const chunkBytes = 64 * 1024
 
 /** Lines without the empty ones. @throws ClusterError `invalid` for a line that is too long */
 export async function* linesOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<string, void, undefined> {
-  for await (const lines of groupsOf(body)) for (const text of lines) if (text.trim() !== '') yield text
+  const decoder = new TextDecoder()
+  let rest = ''
+  let first = 1
+  for await (const chunk of body) {
+    const lines = decoder.decode(chunk, { stream: true }).split('\n')
+    lines[0] = rest + lines[0]
+    rest = lines.pop() ?? ''
+    for (const text of lines) if (text.trim() !== '') yield text
+    first += lines.length
+    if (rest.length > lineBytesMax) throw invalid(`line ${first} is longer than ${lineBytesMax >> 20} MiB`)
+  }
+  rest += decoder.decode()
+  if (rest.trim() !== '') yield rest
 }
 
 /**
@@ -63,22 +75,6 @@ export async function* exportBytes(pins: AsyncIterable<Pin>): AsyncGenerator<Uin
     text = ''
   }
   if (text !== '') yield utf8Bytes(text)
-}
-
-/** Several lines at a time, because each step of a generator costs as much as a line. */
-async function* groupsOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<readonly string[], void, undefined> {
-  const decoder = new TextDecoder()
-  let rest = ''
-  let first = 1
-  for await (const chunk of body) {
-    const lines = decoder.decode(chunk, { stream: true }).split('\n')
-    lines[0] = rest + lines[0]
-    rest = lines.pop() ?? ''
-    if (lines.length > 0) yield lines
-    first += lines.length
-    if (rest.length > lineBytesMax) throw invalid(`line ${first} is longer than ${lineBytesMax >> 20} MiB`)
-  }
-  yield [rest + decoder.decode()]
 }
 
 const lineFeed = 10

@@ -10,7 +10,7 @@ import { fromHeaderText, streamErrorTrailer } from '../api/json/fault.ts'
 import { type Json, objectOf } from '../api/json/fields.ts'
 import { pinFields, pinFromJson, pinTypes } from '../api/json/pins.ts'
 import { textField, texts } from '../api/json/values.ts'
-import { ClusterError, invalid, messageOf } from '../errors.ts'
+import { ClusterError, invalid, messageOf, refused } from '../errors.ts'
 import { shorten, tryCid } from '../text/codec.ts'
 import { nearMiss } from '../text/near-miss.ts'
 import { mayHaveCid, typedCid, typedTarget } from '../text/typed-cid.ts'
@@ -84,10 +84,9 @@ export async function* pinsInFile(bytes: AsyncIterable<Uint8Array>, notes: PinFi
   reader?.end?.(last)
   notes.isExport &&= encoding.isPlain
   if (pins > 0 || notes.takesOnlyPins) return
-  if (notes.unpinnedThere) throw new ClusterError({ code: 'refused' }, 'all pins in it were unpinned at the service, or are pending')
-  if (notes.indirect > 0)
-    throw new ClusterError({ code: 'refused' }, 'all pins in it are indirect: take what "ipfs pin ls --type=recursive" prints')
-  throw new ClusterError({ code: 'refused' }, 'there are no pins in it: an export that has failed leaves such a file')
+  if (notes.unpinnedThere) throw refused('all pins in it were unpinned at the service, or are pending')
+  if (notes.indirect > 0) throw refused('all pins in it are indirect: take what "ipfs pin ls --type=recursive" prints')
+  throw refused('there are no pins in it: an export that has failed leaves such a file')
 }
 
 /**
@@ -143,7 +142,7 @@ export async function* targetsInFile(
       }
     }
   }
-  if (count === 0) throw new ClusterError({ code: 'refused' }, 'there are no CIDs in it')
+  if (count === 0) throw refused('there are no CIDs in it')
 }
 
 function targetOf(text: string, parse: typeof typedTarget, advice: string): Cid | IpfsPath {

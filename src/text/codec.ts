@@ -81,12 +81,8 @@ function isOutOfRange(text: string): boolean {
 
 function decodeCid(text: string): CID | undefined {
   if (isOutOfRange(text)) return undefined
-  try {
-    // A CID of version 0 has no prefix, so no decoder begins with its "Q". The library then uses base58btc.
-    return CID.parse(text, decoders.get(String.fromCodePoint(text.codePointAt(0) ?? 0)))
-  } catch {
-    return undefined
-  }
+  // A CID of version 0 has no prefix, so no decoder begins with its "Q". The library then uses base58btc.
+  return tryParse(() => CID.parse(text, decoders.get(String.fromCodePoint(text.codePointAt(0) ?? 0))))
 }
 
 /** @throws ClusterError `invalid` */
@@ -124,12 +120,10 @@ function canonicalBytes(text: string): Uint8Array | undefined {
 export function tryKuboCid(text: string): Cid | undefined {
   const regular = tryCid(text)
   if (regular !== undefined || isOutOfRange(text)) return regular
-  try {
+  return tryParse(() => {
     const bytes = decodeLeniently(text)
     return bytes && cidFromBytes(CID.decode(bytes).bytes)
-  } catch {
-    return undefined
-  }
+  })
 }
 
 /** The bases of RFC 4648. `restBytes` has the bytes that Go gets from an incomplete group, by the number of its digits. */
@@ -235,16 +229,14 @@ export function parsePeerId(text: string): PeerId {
 /** Accepts the base58 form and the CID form (libp2p-key). @returns the base58 form */
 export function tryPeerId(text: string): PeerId | undefined {
   if (text.length > slowDigitsMax) return undefined
-  try {
+  return tryParse(() => {
     const multihash = /^(Qm|1)/.test(text) ? base58btc.decode(`z${text}`) : libp2pKey(text)
     if (multihash === undefined) return undefined
     const { code, size } = decodeMultihash(multihash)
     // Short public keys are identity hashes, long ones are SHA-256 (libp2p specification, peer-ids).
     const isPeerId = (code === 0 && size > 0 && size <= 64) || (code === 0x12 && size === 32)
     return isPeerId ? (base58btc.encode(multihash).slice(1) as PeerId) : undefined
-  } catch {
-    return undefined
-  }
+  })
 }
 
 function libp2pKey(text: string): Uint8Array | undefined {

@@ -11,7 +11,7 @@ import { crc32 } from 'node:zlib'
 import type { SiteFile } from '../../../src/client/redeploy.ts'
 import { partHead } from '../../../src/client/redeploy.ts'
 import { changedMeanwhile } from '../../../src/client/site-files.ts'
-import { invalid } from '../../../src/errors.ts'
+import { invalid, tryParse } from '../../../src/errors.ts'
 import { withoutLogin } from '../../../src/secret.ts'
 import { type LocalFile, piecesOf, throwUnreadable, untilTimeDiffers, versionOf } from './local-file.ts'
 import { downloadChunks, stdinChunks } from './streams.ts'
@@ -165,15 +165,10 @@ async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState)
 }
 
 async function* chunksOf(source: URL | '-'): AsyncIterable<Uint8Array> {
-  const chunks = source === '-' ? stdinChunks() : downloadChunks(source)
   try {
-    for (;;) {
-      const { done, value } = await chunks.next().catch(throwUnreadable(source))
-      if (done) return
-      yield value
-    }
-  } finally {
-    await chunks.return()
+    yield* source === '-' ? stdinChunks() : downloadChunks(source)
+  } catch (error) {
+    throwUnreadable(source)(error)
   }
 }
 
@@ -205,9 +200,5 @@ function nameOf(source: Source): Buffer {
   if (source === '-') return Buffer.alloc(0)
   if (Buffer.isBuffer(source)) return Buffer.from(basename(resolve(source.toString())))
   const last = source.pathname.split('/').findLast(part => part !== '') ?? source.hostname
-  try {
-    return Buffer.from(decodeURIComponent(last).replaceAll('/', '_'))
-  } catch {
-    return Buffer.from(last)
-  }
+  return Buffer.from(tryParse(() => decodeURIComponent(last).replaceAll('/', '_')) ?? last)
 }

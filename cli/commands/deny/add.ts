@@ -4,7 +4,7 @@ import type { Json } from '../../../src/api/json/fields.ts'
 import { containingPinJson, denyReasonMax, denyRulesMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { blockKey, type Finding, gapsOf, isComplete, type Rejected, TakedownSearch } from '../../../src/client/takedown-steps.ts'
-import { ClusterError, invalid, refused } from '../../../src/errors.ts'
+import { ClusterError, invalid, refused, reworded } from '../../../src/errors.ts'
 import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
 import { counted } from '../../../src/text/counted.ts'
@@ -206,9 +206,7 @@ async function takeDown(
   await addRules(client, cids, reason)
   if (!json) printLine(`Denied ${cids.length === 1 ? cids[0] : `${cids.length} CIDs`}.`)
   const rules = await awaitRemoval(client, cids, { timeoutMs }).catch(error => {
-    if (!(error instanceof ClusterError)) throw error
-    const message = `the rules are in force, but their state could not be read (see "flotilla deny ls"): ${error.message}`
-    throw new ClusterError(error.fault, message, { cause: error })
+    throw reworded(error, message => `the rules are in force, but their state could not be read (see "flotilla deny ls"): ${message}`)
   })
   if (rules.length < cids.length) throw refused('a rule was removed again meanwhile: see "flotilla deny ls"')
   const report = new RemovalReport()
@@ -228,8 +226,7 @@ async function addRules(client: FlotillaClient, cids: readonly Cid[], reason: st
       progress.show(`denying: ${++added} of ${cids.length}`)
     })
   } catch (error) {
-    if (added === 0 || !(error instanceof ClusterError)) throw error
-    throw new ClusterError(error.fault, `${error.message} (after at least ${added} of ${cids.length} rules)`, { cause: error })
+    throw added === 0 ? error : reworded(error, message => `${message} (after at least ${added} of ${cids.length} rules)`)
   }
 }
 

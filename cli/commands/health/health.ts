@@ -2,7 +2,7 @@
 
 import { backupStatusJson } from '../../../src/api/json/backup-status.ts'
 import { problemJson } from '../../../src/api/json/problems.ts'
-import { ClusterError, isFault, messageOf } from '../../../src/errors.ts'
+import { isFault, messageOf, peerUnreachable } from '../../../src/errors.ts'
 import { socketAddressOf, urlOf } from '../../../src/text/address.ts'
 import type { BackupTargetStatus, Overview, Problem, Shortage } from '../../../src/types.ts'
 import { command } from '../../command.ts'
@@ -131,11 +131,10 @@ async function mustAnswer({ host, json }: CommonOptions): Promise<void> {
     })
   } else if (listened !== undefined) {
     await probe({ address: listened, speaksHttps: restapi?.sslCertFile !== '' }, '/health').catch(error => {
-      const message = `the peer does not answer at ${urlOf(socketAddressOf(listened))}: ${messageOf(error)}`
-      throw new ClusterError({ code: 'peer_unreachable', peer: null }, message, { cause: error })
+      throw peerUnreachable(`the peer does not answer at ${urlOf(socketAddressOf(listened))}: ${messageOf(error)}`, error)
     })
   } else if ((await lockOwnerOf(folder)) === undefined) {
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `no process runs the peer of ${folder}`)
+    throw peerUnreachable(`no process runs the peer of ${folder}`)
   }
   if (json) printJson({ alive: true })
 }

@@ -1,5 +1,5 @@
 /** `flotilla health --notify`: sends a test notification to the webhook in this machine's configuration. No peer has to run. */
-import { ClusterError, invalid, messageOf } from '../../../src/errors.ts'
+import { invalid, messageOf, peerUnreachable } from '../../../src/errors.ts'
 import { configFileOf, loadConfig } from '../../config/file.ts'
 import { Webhook } from '../../daemon/webhook.ts'
 import { localPeer } from '../../folder/installed-folder.ts'
@@ -16,11 +16,9 @@ export async function sendTest({ json }: { readonly json: boolean }): Promise<vo
       `no webhook is configured: set flotilla.notify_url in ${file}, or the variable CLUSTER_FLOTILLA_NOTIFYURL here and for the peer`
     )
   }
-  try {
-    await new Webhook(notifyUrl).try()
-  } catch (error) {
-    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the receiver of flotilla.notify_url ${messageOf(error)}`)
-  }
+  await new Webhook(notifyUrl).try().catch(error => {
+    throw peerUnreachable(`the receiver of flotilla.notify_url ${messageOf(error)}`)
+  })
   if (json) printJson({ arrived: true })
   else printLine('The receiver has taken a test message.')
 }

@@ -2,7 +2,7 @@
 
 import { type ReplicationChange, type ReplicationOutcome, replicationPinsMax, type SelectedPin } from '../../../src/api/replication.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, refused } from '../../../src/errors.ts'
+import { refused, reworded } from '../../../src/errors.ts'
 import { listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { counted } from '../../../src/text/counted.ts'
@@ -53,6 +53,7 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
   if (change.replicationMax !== -1) await warnOfSilentMembers(client)
   using line = new Progress()
   const startedMs = performance.now()
+  const advice = 'solve the problem and run it again'
   try {
     for await (const pins of batches(input.items, replicationPinsMax)) {
       for await (const outcome of client.setReplication({ ...change, pins }, { owner })) {
@@ -68,7 +69,7 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
       }
     }
   } catch (error) {
-    throw withWayOn(error, { done: tally.pins, count: input.count })
+    throw tally.pins === 0 ? error : reworded(error, message => `${message} (after at least ${tally.pins} of ${input.count}: ${advice})`)
   }
   if (json) printJson(tally)
   else printLine(summaryOf(tally, options))
@@ -95,12 +96,6 @@ function add(tally: Tally, { result, leftOfCustomers, leftOverLimit }: Replicati
 
 function progressText(done: number, count: number, elapsedMs: number): string {
   return `${done} of ${counted(count, 'pin')}, about ${roughly((elapsedMs / done) * (count - done))} left`
-}
-
-function withWayOn(error: unknown, { done, count }: { readonly done: number; readonly count: number }): unknown {
-  if (!(error instanceof ClusterError) || done === 0) return error
-  const way = 'solve the problem and run it again'
-  return new ClusterError(error.fault, `${error.message} (after at least ${done} of ${count}: ${way})`, { cause: error })
 }
 
 function summaryOf({ pins, changed, unchanged, not_pinned: missing, failed }: Tally, options: EditOptions): string {

@@ -2,7 +2,7 @@
 
 import { pinStatusToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, refused } from '../../../src/errors.ts'
+import { peerUnreachable, refused } from '../../../src/errors.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { formatSize } from '../../../src/text/size.ts'
@@ -91,7 +91,7 @@ class Checks {
       }
       this.#line.show(this.progress)
     }
-    if (!last.done) throw new ClusterError({ code: 'peer_unreachable', peer: null }, 'the check has ended without a result: run it again')
+    if (!last.done) throw peerUnreachable('the check has ended without a result: run it again')
   }
 }
 

@@ -1,6 +1,6 @@
 /** Hints about a CID that the cluster has not pinned, although its content is pinned: under another CID, or by a Kubo alone. */
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, isFault } from '../../../src/errors.ts'
+import { isFault, reworded } from '../../../src/errors.ts'
 import { otherVersionOf } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { noteLine } from '../../output.ts'
@@ -18,8 +18,7 @@ export async function withUnpinnedHint<T>(client: FlotillaClient, call: Promise<
     return await call
   } catch (error) {
     const hint = isFault(error, 'not_pinned') ? await hintFor(client, error.fault.cid, options) : undefined
-    if (hint === undefined || !(error instanceof ClusterError)) throw error
-    throw new ClusterError(error.fault, `${error.message}, but ${hint}`, { cause: error })
+    throw hint === undefined ? error : reworded(error, message => `${message}, but ${hint}`)
   }
 }
 

@@ -40,11 +40,7 @@ export function trailersOfLine(line: string): Trailers | undefined {
   // Heartbeats may come before it.
   if (!line.trimStart().startsWith(trailerLineStart)) return undefined
   // `trailerLine` wrote it. If it was truncated, the stream counts as having no trailers.
-  try {
-    return (JSON.parse(line) as { trailers: Trailers }).trailers
-  } catch {
-    return {}
-  }
+  return tryParse<{ readonly trailers: Trailers }>(() => JSON.parse(line))?.trailers ?? {}
 }
 
 /** Longest fault header. undici refuses answers with more than 16 KiB of headers. */
