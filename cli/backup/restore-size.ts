@@ -12,6 +12,7 @@ import { hasFullDuty, hasPinExpired, isPeerRunning } from '../state/fill.ts'
 import { unpackLinks } from './repository/index-file.ts'
 import type { Repository } from './repository/repository.ts'
 import type { Copy, StoredBlocks } from './repository/stored-blocks.ts'
+import { mark, type Usage } from './repository/survey.ts'
 
 export interface RestoreSize {
   readonly pins: number
@@ -98,7 +99,7 @@ async function visitBlocks(
   { blocks, clock, signal }: Parts,
   visit: (copies: readonly Copy[]) => Promise<void> | void
 ): Promise<number> {
-  const marks = new Map<string, Uint8Array>()
+  const packs = new Map<string, Pick<Usage, 'marks'>>()
   const directRoots = new Set<Cid>()
   let count = 0
   const roots = async function* () {
@@ -115,7 +116,9 @@ async function visitBlocks(
     const found = wanted.map(({ cid, root }, at) => {
       const block = stored[at]
       if (block === undefined) return { cid, links: [] }
-      const before = mark(marks, block.copies[0], directRoots.has(root) ? counted : expanded)
+      const [{ pack, ordinal }] = block.copies
+      const marks = packs.getOrInsertComputed(pack.name, () => ({ marks: new Uint8Array() }))
+      const before = mark(marks, ordinal, directRoots.has(root) ? counted : expanded)
       if (before === 0) unseen.push(block.copies[0])
       return { cid, links: before & expanded ? [] : unpackLinks(block.links) }
     })
@@ -124,15 +127,6 @@ async function visitBlocks(
   }
   for await (const { root } of walk(roots(), { sources: [], sink: { look, put() {} }, signal })) directRoots.delete(root.cid)
   return count
-}
-
-/** @param marks by pack, and by the ordinal of the copy @returns the marks of the copy as they were */
-function mark(marks: Map<string, Uint8Array>, { pack, ordinal }: Copy, flag: number): number {
-  let ofPack = marks.get(pack.name) ?? new Uint8Array()
-  if (ordinal >= ofPack.length) marks.set(pack.name, (ofPack = Buffer.concat([ofPack, new Uint8Array(ordinal + 1)])))
-  const before = ofPack[ordinal] ?? 0
-  ofPack[ordinal] = before | flag
-  return before
 }
 
 function bytesOf(copies: readonly Copy[]): number {

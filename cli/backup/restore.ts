@@ -3,6 +3,8 @@
  * tell an import who owns a pin, and the settings, which place it; then content and pins; at last names and published pinsets, which must not
  * lead to content that is not there.
  */
+
+import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { isCurrent } from '../../src/api/json/shortage.ts'
@@ -12,7 +14,8 @@ import { walk } from '../../src/blocks/walk.ts'
 import { isFault, refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { type Cid, type Pin, type PinsPage, pageLimitMax, type ShortageKind } from '../../src/types.ts'
+import { type Cid, type Pin } from '../../src/types.ts'
+import { foundPins } from '../pin-pages.ts'
 import { copiesOf } from '../state/copies.ts'
 import { type Filled, fillCluster, hasPinExpired, isWholeAndPinned, lacking } from '../state/fill.ts'
 import { isOutdated, isSameCluster } from './choose-snapshot.ts'
@@ -89,11 +92,9 @@ export async function restoreSnapshot(
   const restored = { pins: 0, added: 0 }
   const pin = async (batch: readonly Pin[]) => {
     let added = 0
-    const given = (async function* () {
-      yield* batch
-    })()
     try {
-      for await (const step of cluster.importPins(given, { existing: 'keep', isFilling: true, isTrial, signal })) added = step.added
+      for await (const step of cluster.importPins(Readable.from(batch), { existing: 'keep', isFilling: true, isTrial, signal }))
+        added = step.added
     } finally {
       restored.added += added
     }
@@ -186,18 +187,10 @@ async function* pinsWithoutCopy(
   blocks: StoredBlocks,
   { onUnrestored, signal }: Partial<Pick<RestoreOptions, 'onUnrestored'>> & Abortable
 ): AsyncIterable<Pin> {
-  yield* pinsWith(cluster, 'unreachable', { signal })
-  for await (const pin of pinsWith(cluster, 'arriving', { signal })) {
+  yield* foundPins(cluster, { shortage: 'unreachable', signal })
+  for await (const pin of foundPins(cluster, { shortage: 'arriving', signal })) {
     if (blocks.findNow(blockCid(pin.cid))) yield pin
     else onUnrestored?.({ cid: pin.cid, name: pin.name, kind: 'never_had', reason: 'it has not arrived, and the backup does not have it' })
-  }
-}
-
-async function* pinsWith(cluster: Pick<ClusterApi, 'findPins'>, shortage: ShortageKind, { signal }: Abortable): AsyncIterable<Pin> {
-  for (let cursor: string | null | undefined; cursor !== null;) {
-    const page: PinsPage = await cluster.findPins({ shortage, limit: pageLimitMax, cursor, signal })
-    yield* page.pins
-    cursor = page.next
   }
 }
 
@@ -244,10 +237,7 @@ async function withCids(
   if (absent !== undefined) throw refused(`${absent} is not among the selected pins of that snapshot: see flotilla backup ls`)
   const parts = (await Promise.all(found.map(pin => partsOf(pin, blocks)))).flat()
   for (const cid of parts) wanted.add(cid)
-  if (parts.length > 0) return selected
-  return async function* () {
-    yield* found
-  }
+  return parts.length > 0 ? selected : () => Readable.from(found)
 }
 
 /** The content of a meta-pin of ipfs-cluster is kept by other pins: the one that it refers to, and the shards that this links to. */

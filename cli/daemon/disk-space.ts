@@ -34,20 +34,16 @@ export async function untilSpace(folder: string, { signal }: { readonly signal: 
 async function takesWrites(folder: string): Promise<boolean> {
   const path = join(folder, 'write-test')
   try {
-    const file = await open(path, 'w', 0o600)
-    try {
-      // Unlinked at once, so nothing is left if this process is killed.
-      await rm(path)
-      // Random, because some file systems store zeros without using space.
-      await file.writeFile(randomBytes(leastBytes))
-      // A hole before the last byte uses no space either, but counts for the size of the file.
-      await file.write(new Uint8Array(1), 0, 1, fileBytes)
-      // Some file systems report a full disk only on sync.
-      await file.datasync()
-      return true
-    } finally {
-      await file.close()
-    }
+    await using file = await open(path, 'w', 0o600)
+    // Unlinked at once, so nothing is left if this process is killed.
+    await rm(path)
+    // Random, because some file systems store zeros without using space.
+    await file.writeFile(randomBytes(leastBytes))
+    // A hole before the last byte uses no space either, but counts for the size of the file.
+    await file.write(new Uint8Array(1), 0, 1, fileBytes)
+    // Some file systems report a full disk only on sync.
+    await file.datasync()
+    return true
   } catch (error) {
     if (diskFaultOf(error) !== 'full') throw error
     return false

@@ -2,6 +2,7 @@
 import { unescape as unescaped } from 'node:querystring'
 import type { FollowerSettings } from '../../cluster/features/followers/volunteer/follower.ts'
 import { invalid } from '../../src/errors.ts'
+import { authorizationOf } from '../../src/secret.ts'
 import { kuboAddress } from '../../src/text/address.ts'
 import { textIn, type Variables } from '../config/environment.ts'
 
@@ -16,18 +17,14 @@ export function kuboLogin(address: string, variables: Variables): FollowerSettin
   const api = url === null ? address : origin
   if (secret !== undefined) return { api, authorization: headerOf(secret) }
   if (url === null || (url.username === '' && url.password === '')) return { api, authorization: null }
-  return { api, authorization: basic(`${unescaped(url.username)}:${unescaped(url.password)}`) }
+  return { api, authorization: authorizationOf(`basic:${unescaped(url.username)}:${unescaped(url.password)}`) }
 }
 
 /** Reads all forms of Kubo's `AuthSecret` (config.ConvertAuthSecret), the header itself, and `user:password`. */
 function headerOf(secret: string): string {
   const [, kind = secret.includes(':') ? 'basic' : 'bearer', rest = secret] = /^(basic|bearer)[: ](.*)$/is.exec(secret) ?? []
   const isBasic = kind.toLowerCase() === 'basic'
-  if (isBasic && rest.includes(':')) return basic(rest)
+  if (isBasic && rest.includes(':')) return authorizationOf(`basic:${rest}`)
   if (!/^[ -~]+$/.test(rest)) throw invalid('FLOTILLA_KUBO_AUTH is no secret of Kubo: expected basic:user:password or bearer:token')
   return `${isBasic ? 'Basic' : 'Bearer'} ${rest.trim()}`
-}
-
-function basic(login: string): string {
-  return `Basic ${Buffer.from(login).toString('base64')}`
 }

@@ -7,7 +7,6 @@
  */
 
 import { hash } from 'node:crypto'
-import { setTimeout } from 'node:timers/promises'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import { blockCid, inlineBytes, rawCid } from '../../src/blocks/cids.ts'
 import { ClusterSink } from '../../src/blocks/cluster-ends.ts'
@@ -22,6 +21,7 @@ import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import type { Cid, PeerHealth, PeerId, PeerStatus, Pin } from '../../src/types.ts'
 import { copiesOf } from './copies.ts'
+import { waitingClock } from './retries.ts'
 
 type Cluster = Pick<ClusterApi, 'overview' | 'statuses' | 'allocation' | 'cancel' | 'recover' | 'findBlocks' | 'writeBlocks'>
 
@@ -80,12 +80,6 @@ const stallsMax = 8
 
 const holdersDown = 'start one and its Kubo, or give up a lost peer with "flotilla peers rm --force"'
 
-const ownClock = {
-  sleep: (ms: number, options?: Abortable) => setTimeout(ms, undefined, options),
-  monotonicMs: () => performance.now(),
-  wallMs: Date.now
-}
-
 /**
  * Yields one outcome for each pin, in constant memory. Blocks that a Kubo has are not sent, so a repeated call goes on where one has ended.
  * @throws what a required source throws, and if the cluster, or every Kubo, fails
@@ -95,23 +89,14 @@ export async function* fillCluster(
   pins: AsyncIterable<Pin> | Iterable<Pin>,
   options: FillOptions
 ): AsyncGenerator<Filled> {
-  const { clock = ownClock } = options
+  const { clock = waitingClock } = options
   using limit = new AbortScope([options.signal])
   const filler = new Filler(cluster, { ...options, clock, signal: limit.signal })
   let size = firstBatchPins
-  const sizedBatches = async function* () {
-    let batch: Pin[] = []
-    for await (const pin of pins) {
-      if (batch.push(pin) < size) continue
-      yield batch
-      batch = []
-    }
-    if (batch.length > 0) yield batch
-  }
   // The Kubos pin one batch while the next is written.
   let pinning: Promise<readonly Filled[]> = Promise.resolve([])
   try {
-    for await (const batch of sizedBatches()) {
+    for await (const batch of batches(pins, () => size)) {
       const startMs = clock.monotonicMs()
       const jobs = await filler.write(batch)
       const fitting = Math.floor((size * batchMs) / (clock.monotonicMs() - startMs + 1))
@@ -154,17 +139,16 @@ export function hasFullDuty({ duty = 'full' }: PeerHealth): boolean {
   return duty === 'full'
 }
 
+type FillerOptions = FillOptions & { readonly clock: NonNullable<FillOptions['clock']>; readonly signal: AbortSignal }
+
 class Filler {
   readonly #cluster: Cluster
-  readonly #options: FillOptions & { readonly clock: NonNullable<FillOptions['clock']>; readonly signal: AbortSignal }
+  readonly #options: FillerOptions
   /** Peers whose Kubos have failed to take blocks, with the reason. They get no more. */
   readonly #failed = new Map<PeerId, string>()
   readonly #denied: ReadonlySet<Cid>
 
-  constructor(
-    cluster: Cluster,
-    options: FillOptions & { readonly clock: NonNullable<FillOptions['clock']>; readonly signal: AbortSignal }
-  ) {
+  constructor(cluster: Cluster, options: FillerOptions) {
     this.#cluster = cluster
     this.#options = options
     this.#denied = new Set(options.denied?.map(rawCid))

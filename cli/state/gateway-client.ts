@@ -1,10 +1,9 @@
 /** Requests to one HTTP gateway: its login, redirects, its rate limit, time limits, and when it is given up. */
 
-import { setTimeout } from 'node:timers/promises'
 import { emptyCid } from '../../src/blocks/cids.ts'
 import { ClusterError, invalid, messageOf, peerUnreachable, tryParse } from '../../src/errors.ts'
 import { backoffAfter } from '../../src/runtime/backoff.ts'
-import { type Clock, systemClock } from '../../src/runtime/clock.ts'
+import { type Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import { authorizationOf } from '../../src/secret.ts'
@@ -13,7 +12,7 @@ import type { Cid } from '../../src/types.ts'
 import { environment } from '../config/environment.ts'
 import { proxyFor } from '../config/proxy-variables.ts'
 import { HttpClient } from '../http-client.ts'
-import { attemptsMax, retryAfterMs, retryAfterMsMax, statusText, waitMsMax } from './retries.ts'
+import { attemptsMax, retryAfterMs, retryAfterMsMax, statusText, waitingClock, waitMsMax } from './retries.ts'
 
 export interface GatewayOptions {
   /** Time for an answer to begin, and for each further 16 KiB. */
@@ -45,8 +44,6 @@ const firstWaitMs = 250
 const notedWaitMsMin = 5_000
 /** Pauses between the probes of a gateway that does not answer. */
 const probePausesMs = [0, 2_000, 10_000]
-/** Its sleep keeps the process alive. */
-const ownClock = { ...systemClock, sleep: (ms: number, options?: Abortable) => setTimeout(ms, undefined, options) }
 
 export class GatewayClient implements AsyncDisposable {
   /** The origin. A login, the path or the query may be secret. */
@@ -83,7 +80,7 @@ export class GatewayClient implements AsyncDisposable {
     this.#url = new URL(`${url.origin}${prefix}/ipfs/?${query.join('&')}`)
     this.#authorization = login === ':' ? undefined : authorizationOf(`basic:${login}`)
     this.#options = options
-    this.#clock = options.clock ?? ownClock
+    this.#clock = options.clock ?? waitingClock
   }
 
   /**

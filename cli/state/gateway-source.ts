@@ -11,7 +11,7 @@ import type { Block, BlockSource, MissingBlock, WantedBlock } from '../../src/bl
 import { flawOf } from '../../src/blocks/verify.ts'
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { Wakeup } from '../../src/runtime/worker.ts'
+import { merged } from '../../src/runtime/merged.ts'
 import type { Cid } from '../../src/types.ts'
 import type { GatewayAnswer, GatewayClient } from './gateway-client.ts'
 import { statusText } from './retries.ts'
@@ -45,7 +45,8 @@ export class GatewaySource implements BlockSource {
     }
     let isComplete = false
     try {
-      yield* merged(Array.from({ length: requestsMax }, worker))
+      // Requests that are left early end by their signal.
+      yield* merged(Array.from({ length: requestsMax }), worker, { awaitsEnd: false })
       isComplete = true
     } finally {
       // The walk has cut it off, because the cluster has most of these DAGs: they are versions of earlier ones.
@@ -135,36 +136,6 @@ async function bodyOf({ chunks, headers, statusCode }: GatewayAnswer, start: Uin
     if (isFault(error, 'timeout')) throw error
   }
   return { bytes: Buffer.concat(parts), isWhole: length >= total || length > sectionBytesMax }
-}
-
-/** The items of several streams, as they come. A stream that is left early ends by its signal. */
-async function* merged<T>(streams: readonly AsyncGenerator<T, void, undefined>[]): AsyncGenerator<T, void, undefined> {
-  const ready: { readonly stream: AsyncGenerator<T, void, undefined>; readonly next: Promise<IteratorResult<T, void>> }[] = []
-  const wakeup = new Wakeup()
-  const pull = (stream: AsyncGenerator<T, void, undefined>) => {
-    const next = stream.next()
-    const settle = () => {
-      ready.push({ stream, next })
-      wakeup.wake()
-    }
-    next.then(settle, settle)
-  }
-  streams.forEach(pull)
-  try {
-    for (let open = streams.length; open > 0;) {
-      if (ready.length === 0) await wakeup.reset()
-      for (const { stream, next } of ready.splice(0)) {
-        const { done, value } = await next
-        if (done) open--
-        else {
-          yield value
-          pull(stream)
-        }
-      }
-    }
-  } finally {
-    for (const stream of streams) stream.return().catch(() => {})
-  }
 }
 
 /** The block as far as it has arrived. @param before its start, after which the request has asked for the rest */

@@ -3,12 +3,13 @@
  * learns their addresses.
  */
 
+import { Readable } from 'node:stream'
 import { missingBlockJson } from '../../src/api/json/blocks.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { peerUnreachable, reworded } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { counted } from '../../src/text/counted.ts'
-import type { ImportOptions, Pin } from '../../src/types.ts'
+import type { ImportOptions } from '../../src/types.ts'
 import { Failed, incompleteExitCode, noteLine, Progress, printJson, printLine, sizeOrDash } from '../output.ts'
 import { type Filled, fillCluster } from './fill.ts'
 import { GatewayClient } from './gateway-client.ts'
@@ -48,7 +49,7 @@ export class Rescue implements AsyncDisposable {
       sources: this.#gateways.map(gateway => new GatewaySource(gateway)),
       // It is an import all the same, and the Kubos may find the rest in the network.
       pinsIncomplete: true,
-      pin: batch => Array.fromAsync(client.importPins(streamOf(batch), { ...options, isFilling: true })),
+      pin: batch => Array.fromAsync(client.importPins(Readable.from(batch), { ...options, isFilling: true })),
       onBlock({ bytes }) {
         tally.blocks++
         tally.bytes += bytes.length
@@ -84,8 +85,4 @@ export class Rescue implements AsyncDisposable {
     if (json) printJson({ cid, name, outcome, reason, missing: missing.map(missingBlockJson.write) })
     else printLine(`${cid}  # ${name === '' ? '' : `${name}: `}${reason}`)
   }
-}
-
-async function* streamOf(pins: readonly Pin[]): AsyncIterable<Pin> {
-  yield* pins
 }

@@ -4,6 +4,7 @@ import { STATUS_CODES } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
 import { peerUnreachable } from '../../src/errors.ts'
 import { backoffAfter } from '../../src/runtime/backoff.ts'
+import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 
 interface Reply {
   readonly statusCode: number
@@ -25,6 +26,9 @@ export const attemptsMax = 10
 const firstWaitMs = 1_000
 export const waitMsMax = 60_000
 export const retryAfterMsMax = 3_600_000
+
+/** The sleep of this clock keeps the process alive, unlike that of the system's clock. */
+export const waitingClock: Clock = { ...systemClock, sleep: (ms, options) => setTimeout(ms, undefined, options) }
 
 /**
  * @returns the first reply that is neither 429 nor a transient 5XX

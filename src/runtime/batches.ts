@@ -1,8 +1,11 @@
-/** Groups items into arrays of `size`. The last may be shorter, and none is empty. */
-export async function* batches<T>(items: AsyncIterable<T> | Iterable<T>, size: number): AsyncGenerator<T[], void, undefined> {
+/** Groups items into arrays of `size`. The last may be shorter, and none is empty. A function gives a size that changes meanwhile. */
+export async function* batches<T>(
+  items: AsyncIterable<T> | Iterable<T>,
+  size: number | (() => number)
+): AsyncGenerator<T[], void, undefined> {
   let batch: T[] = []
   for await (const item of items) {
-    if (batch.push(item) < size) continue
+    if (batch.push(item) < (typeof size === 'number' ? size : size())) continue
     yield batch
     batch = []
   }

@@ -52,9 +52,7 @@ export interface WorkerTotals {
 export const workerTotals = new Map<string, WorkerTotals>()
 
 export function totalsOf({ name }: Pick<Worker, 'name'>): WorkerTotals {
-  const totals = workerTotals.get(name) ?? { runs: 0, errors: 0, elapsedMs: 0 }
-  workerTotals.set(name, totals)
-  return totals
+  return workerTotals.getOrInsert(name, { runs: 0, errors: 0, elapsedMs: 0 })
 }
 
 interface LoopOptions {

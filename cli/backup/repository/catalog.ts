@@ -5,7 +5,6 @@
  * short. A snapshot counts as whole only on the word of a manifest or a record that knew every present loss. This needs no clock and no lock.
  */
 import { tryParse } from '../../../src/errors.ts'
-import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import {
   type BackupRecord,
@@ -22,6 +21,7 @@ import {
   type View
 } from './documents.ts'
 import { type Erasure, readErasures } from './erasures.ts'
+import { inOrder } from './in-order.ts'
 import { type ByteRange, ignoring, type ListedFile, type Target } from './target.ts'
 
 export interface Catalog {
@@ -215,12 +215,11 @@ const noView: View = { knows: [], packs: { count: 0, last: '' } }
 const damagedRecord: BackupRecord = { sequence: 0, isLoss: true, ...noView, retired: [], damaged: {}, verdicts: {} }
 
 async function readRecords(target: Target, { signal }: Abortable): Promise<ReadonlyMap<string, BackupRecord>> {
-  const records = new Map<string, BackupRecord>()
-  for await (const ids of batches(await recordIds(target, { signal }), readsMax)) {
-    const files = await Promise.all(ids.map(id => target.get(`records/${id}.json`, { signal }).catch(ignoring('unreadable'))))
-    for (const [at, id] of ids.entries()) records.set(id, (files[at] && parseDocument(recordSchema, files[at])) ?? damagedRecord)
+  const read = async (id: string): Promise<readonly [string, BackupRecord]> => {
+    const bytes = await target.get(`records/${id}.json`, { signal }).catch(ignoring('unreadable'))
+    return [id, (bytes && parseDocument(recordSchema, bytes)) ?? damagedRecord]
   }
-  return records
+  return new Map(await Array.fromAsync(inOrder(await recordIds(target, { signal }), readsMax, read)))
 }
 
 async function readRuns(target: Target, { signal }: Abortable): Promise<readonly (Unfinished & { manifest: Manifest | undefined })[]> {
@@ -236,13 +235,8 @@ async function readRuns(target: Target, { signal }: Abortable): Promise<readonly
     const start = manifest ?? parseDocument(startSchema, (await get(startFile)) ?? Buffer.alloc(0))
     return { id, files, start, manifest: manifest ?? (bytes && damagedManifest(id, start)) }
   }
-  const runs = []
-  for await (const some of batches(
-    [...folders].filter(([id]) => idPattern.test(id)),
-    readsMax
-  ))
-    runs.push(...(await Promise.all(some.map(read))))
-  return runs
+  const runs = [...folders].filter(([id]) => idPattern.test(id))
+  return Array.fromAsync(inOrder(runs, readsMax, read))
 }
 
 /** It has no parts, and so is unreadable. */
@@ -270,10 +264,9 @@ async function readPacks(target: Target, records: readonly BackupRecord[], { sig
     for await (const file of target.list(folder, { signal })) {
       const [, name, ending] = /^(\d{8}T\d{6}Z-[\da-f]{8}-\d+-\d{1,9})\.(car|(?:[\da-f]+\.)?idx)$/.exec(file.name) ?? []
       if (name === undefined || (ending === 'car') !== (folder === 'packs/')) continue
-      const pack = found.get(name) ?? { indexFiles: [] }
+      const pack = found.getOrInsert(name, { indexFiles: [] })
       if (ending === 'car') pack.file = file
       else pack.indexFiles.push(`${folder}${file.name}`)
-      found.set(name, pack)
     }
   const retired = new Set(records.flatMap(({ retired }) => retired))
   const recorded = new Map<string, readonly ByteRange[]>()

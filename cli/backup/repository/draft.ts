@@ -113,9 +113,7 @@ export class SnapshotDraft {
   write(part: string, content: string | Uint8Array): Promise<void> {
     const { id, signal } = this.#settings
     const put = (number: number, bytes: Buffer) => this.#parts.target.put(`snapshots/${id}/${partFile(part, number)}`, bytes, { signal })
-    const writer = this.#writers.get(part) ?? new PartWriter(put)
-    this.#writers.set(part, writer)
-    return writer.write(content)
+    return this.#writers.getOrInsertComputed(part, () => new PartWriter(put)).write(content)
   }
 
   /** Makes the blocks so far durable, so that the next run goes on from there. */

@@ -1,7 +1,7 @@
 /** A backup in a folder. A file is written to `tmp/`, synced and renamed, so a crash leaves it whole or absent. Only the owner can read it. */
 
 import { randomBytes } from 'node:crypto'
-import { link, mkdir, open, readdir, rename, rm, rmdir, stat, unlink } from 'node:fs/promises'
+import { link, mkdir, open, readdir, rename, rm, rmdir, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { batches } from '../../../src/runtime/batches.ts'
 import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
@@ -24,11 +24,7 @@ export class FolderTarget implements Target {
     const temporary = join(this.location, 'tmp', randomBytes(8).toString('hex'))
     try {
       await makeFolder(dirname(temporary))
-      {
-        await using handle = await open(temporary, 'wx', 0o600)
-        await handle.writeFile(bytes)
-        await handle.sync()
-      }
+      await writeFile(temporary, bytes, { flag: 'wx', mode: 0o600, flush: true })
       await makeFolder(dirname(file))
       // An append-only folder (chattr +a) refuses a rename, and exFAT and many network shares refuse a link.
       await rename(temporary, file).catch(error =>

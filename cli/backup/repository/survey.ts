@@ -209,9 +209,7 @@ export class Survey {
   }
 
   #usageOf({ pack }: Copy): Usage {
-    let usage = this.usage.get(pack.name)
-    if (usage === undefined) this.usage.set(pack.name, (usage = { bytes: 0, hasDamagedBlock: false, marks: new Uint8Array() }))
-    return usage
+    return this.usage.getOrInsertComputed(pack.name, () => ({ bytes: 0, hasDamagedBlock: false, marks: new Uint8Array() }))
   }
 
   #has({ pack, ordinal }: Copy, flag: number): boolean {
@@ -232,8 +230,8 @@ function isSaved({ missing }: Root): boolean {
   return missing === undefined
 }
 
-/** @returns the flags as they were */
-function mark(usage: Usage, ordinal: number, flags: number): number {
+/** Adds flags to the copy with this ordinal in a pack. @returns the flags as they were */
+export function mark(usage: Pick<Usage, 'marks'>, ordinal: number, flags: number): number {
   if (ordinal >= usage.marks.length) {
     const marks = new Uint8Array(2 * ordinal + 1)
     marks.set(usage.marks)

@@ -52,8 +52,7 @@ export class RemovalReport {
     this.rules++
     this.#states.add(rule.state)
     for (const { peer, peerName, state, detail, keptBy } of rule.peers) {
-      const tally = this.#peers.get(peer) ?? { name: peerName, states: new Map(), commands: new Set() }
-      this.#peers.set(peer, tally)
+      const tally = this.#peers.getOrInsert(peer, { name: peerName, states: new Map(), commands: new Set() })
       this.#states.add(state)
       const keepers = [...new Set(keptBy.map(({ kind }) => (kind === 'mfs' ? 'MFS' : 'a manual pin')))]
       const text = `${state}${keepers.length > 0 ? ` by ${keepers.join(' and ')}` : ''}${detail && `: ${detail}`}`

@@ -1,9 +1,8 @@
 /** `flotilla health metrics [name]` and `health alerts`: the metrics of the peers, and those that have expired. */
 
 import { alertJson, type Metric, metricJson } from '../../../src/api/json/monitoring.ts'
-import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
-import type { PeerId } from '../../../src/types.ts'
+import { nameOf } from '../../../src/text/name-lists.ts'
 import { command } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { formatUtc, printJson, printLine, printLines, roughly, sizeOrDash, tableOf } from '../../output.ts'
@@ -29,8 +28,12 @@ export const metricsCommand = command({
     if (!known.includes(name)) throw invalid(`no metric is called "${name}": expected one of ${known.join(', ')}`)
     if (options.json) for (const metric of metrics) printJson(metricJson.write(metric))
     else if (metrics.length > 0) {
-      const nameOf = await peerNames(client)
-      const rows = metrics.map(metric => [nameOf(metric.peer), roughly(Math.max(0, metric.expireAt - Date.now())), shownValue(metric)])
+      const { peers } = await client.overview()
+      const rows = metrics.map(metric => [
+        nameOf(peers, metric.peer),
+        roughly(Math.max(0, metric.expireAt - Date.now())),
+        shownValue(metric)
+      ])
       printLines(tableOf(['PEER', 'EXPIRES IN', 'VALUE'], rows))
     }
   }
@@ -44,16 +47,11 @@ export const alertsCommand = command({
     const alerts = await client.alerts()
     if (options.json) for (const alert of alerts) printJson(alertJson.write(alert))
     else if (alerts.length > 0) {
-      const nameOf = await peerNames(client)
-      for (const { peer, name, expireAt } of alerts) printLine(`${nameOf(peer)}  ${name} has expired at ${formatUtc(expireAt)}`)
+      const { peers } = await client.overview()
+      for (const { peer, name, expireAt } of alerts) printLine(`${nameOf(peers, peer)}  ${name} has expired at ${formatUtc(expireAt)}`)
     }
   }
 })
-
-async function peerNames(client: FlotillaClient): Promise<(peer: PeerId) => string> {
-  const { peers } = await client.overview()
-  return peer => peers.find(({ id }) => id === peer)?.name || peer
-}
 
 function shownValue({ name, value }: Metric): string {
   return name === 'freespace' && /^\d+$/.test(value) ? sizeOrDash(Number(value)) : value

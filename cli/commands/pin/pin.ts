@@ -7,12 +7,13 @@ import { invalid } from '../../../src/errors.ts'
 import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { hasRequests, requestedFactors, withoutReserved } from '../../../src/pin-requests.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
-import { type Pin, type PinFilter, pageLimitMax } from '../../../src/types.ts'
+import { type Pin, type PinFilter } from '../../../src/types.ts'
 import { command, group } from '../../command.ts'
 import { connect } from '../../connection.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 import { formatUtc, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
+import { foundPins } from '../../pin-pages.ts'
 import { pinEditCommand } from './edit.ts'
 import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
@@ -147,16 +148,9 @@ const listCommand = command({
 /** All pages of a search. */
 async function* searchResults(
   client: FlotillaClient,
-  { owner, search, after, before, order, limit = Number.POSITIVE_INFINITY }: PinFilter & { readonly search: string }
+  { owner, search, after, before, order, limit }: PinFilter & { readonly search: string }
 ): AsyncGenerator<Pin, void, undefined> {
-  let cursor: string | undefined
-  for (let left = limit; left > 0;) {
-    const { pins, next } = await client.findPins({ owner, search, after, before, order, limit: Math.min(left, pageLimitMax), cursor })
-    for (const { size: _, ...pin } of pins) yield pin
-    if (next === null) return
-    left -= pins.length
-    cursor = next
-  }
+  for await (const { size: _, ...pin } of foundPins(client, { owner, search, after, before, order, limit })) yield pin
 }
 
 type ListOptions = Pick<PinFilter, 'owner' | 'name' | 'namePrefix' | 'order' | 'limit'> &

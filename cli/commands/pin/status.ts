@@ -20,7 +20,6 @@ import {
   type PeerStatus,
   type PinQuery,
   type PinStatus,
-  pageLimitMax,
   type Shortage,
   type ShortageFilter,
   type Status,
@@ -30,6 +29,7 @@ import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { byName } from '../../members.ts'
 import { formatUtc, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
+import { foundPins } from '../../pin-pages.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeGcPauses } from '../health/gc-pauses.ts'
 import { describeHeld } from '../health/held.ts'
@@ -143,13 +143,8 @@ function showRestricted({ overview, summary }: RestrictedView, { json }: CommonO
 }
 
 async function* countedPins(client: FlotillaClient, query: PinQuery): AsyncIterable<PinStatus> {
-  let cursor: string | undefined
-  do {
-    const { pins, next } = await client.findPins({ ...query, limit: pageLimitMax, cursor })
-    for (const { cid, name, allocations, origins, metadata, timestamp, copies } of pins)
-      yield { cid, name, allocations, origins, metadata, created: timestamp, peers: copies }
-    cursor = next ?? undefined
-  } while (cursor !== undefined)
+  for await (const { cid, name, allocations, origins, metadata, timestamp, copies } of foundPins(client, query))
+    yield { cid, name, allocations, origins, metadata, created: timestamp, peers: copies }
 }
 
 /** Says that nothing is wrong only if the count of copies proves it. */
