@@ -6,7 +6,7 @@ import type { Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc } from './descriptions.ts'
 import { amountFields, balancedPeerJson, balanceStatusJson, peerFields } from './json/balance-status.ts'
-import { converted, field, object } from './json/fields.ts'
+import { field, object, onlyField } from './json/fields.ts'
 import { count, flag, list, nullable, text, time } from './json/values.ts'
 import * as param from './params.ts'
 
@@ -98,10 +98,7 @@ component(balancePlanJson, 'BalancePlan', 'What a balance would move.', {
   moves_since: 'earlier pins stay, because they may have been placed by hand; `null`: they move too'
 })
 
-const lastBalanceJson = converted(object<{ last: BalanceStatus | null }>({ last: field('balance', nullable(balanceStatusJson)) }), {
-  read: ({ last }) => last,
-  write: last => ({ last })
-})
+const lastBalanceJson = onlyField('balance', nullable(balanceStatusJson))
 component(lastBalanceJson, 'LastBalance', 'The running balance, or else the last one; `null` if there was none.')
 
 // ---- calls ----

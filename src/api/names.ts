@@ -13,7 +13,7 @@ import type { Cid, IpfsPath, PinProgress } from '../types.ts'
 import type { ReadOptions, Scoped, Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc, serverOnly } from './descriptions.ts'
-import { type Codec, converted, field, object, optional } from './json/fields.ts'
+import { type Codec, field, object, onlyField, optional } from './json/fields.ts'
 import { pinProgressJson } from './json/pins.ts'
 import { choice, cid, count, flag, integer, list, nullable, orEmpty, parsed, text, texts, time } from './json/values.ts'
 import * as param from './params.ts'
@@ -335,20 +335,14 @@ component(nameProgressJson, 'NameProgress', 'The copies of a new version, and at
   new_version: '`false` if the target was the current version already'
 })
 
-const checkedNameJson = converted(object<{ readonly name: Name | null }>({ name: field('name', nullable(nameJson)) }), {
-  read: ({ name }) => name,
-  write: (name: Name | null) => ({ name })
-})
+const checkedNameJson = onlyField('name', nullable(nameJson))
 
 const base64Key: Codec<NameKey> = {
   ...parsed(text => new Secret<Uint8Array>(latin1Bytes(atob(text)))),
   write: key => btoa(String.fromCharCode(...key.reveal()))
 }
 
-const nameKeyJson = converted(object<{ readonly key: NameKey }>({ key: field('key', base64Key) }), {
-  read: ({ key }) => key,
-  write: (key: NameKey) => ({ key })
-})
+const nameKeyJson = onlyField('key', base64Key)
 
 // ---- calls ----
 

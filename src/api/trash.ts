@@ -4,7 +4,7 @@ import type { Author, Cid, OwnedRequest } from '../types.ts'
 import type { OfOwner, ReadOptions, Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields } from './descriptions.ts'
-import { converted, field, object, optional } from './json/fields.ts'
+import { field, object, onlyField, optional } from './json/fields.ts'
 import { authorJson } from './json/monitoring.ts'
 import { requestJson } from './json/requests.ts'
 import { choice, cid, count, flag, nullable, orEmpty, text, textList, texts, time } from './json/values.ts'
@@ -120,10 +120,7 @@ component(restoreOutcomeJson, 'RestoreOutcome', 'What became of one request in t
   error: 'why it has failed'
 })
 
-export const purgedJson = converted(object<{ readonly purged: number }>({ purged: field('purged', count) }), {
-  read: ({ purged }) => purged,
-  write: (purged: number) => ({ purged })
-})
+export const purgedJson = onlyField('purged', count)
 describeFields(purgedJson, { purged: 'requests so far; the last line has the total' })
 
 type Owned = Pick<OfOwner, 'owner'>

@@ -2,26 +2,18 @@
 import { type FoundBlock, type MissingBlock, missingKinds, type WantedBlock, wantedMax } from '../../blocks/types.ts'
 import type { Cid } from '../../types.ts'
 import { component, serverOnly } from '../descriptions.ts'
-import { converted, field, object, optional } from './fields.ts'
+import { converted, field, object, onlyField, optional } from './fields.ts'
 import { choice, cid, flag, list, requiredList, text } from './values.ts'
 
 const wantedBlockJson = object<{ readonly cid: Cid; readonly root?: Cid }>({ cid: field('cid', cid), root: optional('root', cid) })
 component(wantedBlockJson, 'WantedBlock', undefined, { root: 'a pin that contains the block; its holders are asked first' })
 
-export const wantedBlocksJson = converted(
-  object<{ readonly blocks: readonly { readonly cid: Cid; readonly root?: Cid }[] }>({
-    blocks: field('blocks', requiredList(wantedBlockJson))
-  }),
-  {
-    read: ({ blocks }): readonly WantedBlock[] => blocks.map(({ cid, root = cid }) => ({ cid, root })),
-    write: blocks => ({ blocks })
-  }
-)
-
-export const blockCidsJson = converted(object<{ readonly cids: readonly Cid[] }>({ cids: field('cids', requiredList(cid)) }), {
-  read: ({ cids }) => cids,
-  write: cids => ({ cids })
+export const wantedBlocksJson = converted(onlyField('blocks', requiredList(wantedBlockJson)), {
+  read: (blocks): readonly WantedBlock[] => blocks.map(({ cid, root = cid }) => ({ cid, root })),
+  write: blocks => blocks
 })
+
+export const blockCidsJson = onlyField('cids', requiredList(cid))
 
 const kind = choice(missingKinds, 'unreachable')
 
@@ -53,10 +45,7 @@ component(blockFindingJson, 'BlockFinding', 'A block that a Kubo has, or cannot 
   replaceable: 'a write will overwrite the bad bytes'
 })
 
-export const refusedBlocksJson = converted(
-  object<{ readonly refused: readonly MissingBlock[] }>({ refused: field('refused', list(missingBlockJson)) }),
-  { read: ({ refused }) => refused, write: refused => ({ refused }) }
-)
+export const refusedBlocksJson = onlyField('refused', list(missingBlockJson))
 
 export const blockListLimit = serverOnly({
   bytesMax: 1 << 20,

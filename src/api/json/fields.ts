@@ -118,6 +118,14 @@ export function converted<T, Inner, Wire>(
   return { ...described, read: (json, name) => convert.read(read(json, name)), write: value => write(convert.write(value)) }
 }
 
+/** The codec of a value that travels as the only field of an object. */
+export function onlyField<T>(name: string, codec: Codec<T>): Codec<T, Json> {
+  return converted(object<{ readonly value: T }>({ value: field(name, codec) }), {
+    read: ({ value }) => value,
+    write: value => ({ value })
+  })
+}
+
 /** @throws ClusterError `invalid` if `json` is not an object */
 export function objectOf(json: unknown, name: string): Json {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) throw wrongType(name, 'an object')

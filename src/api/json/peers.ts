@@ -1,7 +1,7 @@
 /** A peer with its Kubo, and its version, as JSON of ipfs-cluster. */
 import { type KuboIdentity, type PeerInfo, type PeerLinks, serviceNames } from '../../types.ts'
 import { component, describeFields } from '../descriptions.ts'
-import { computed, converted, field, object, omitNull, optional } from './fields.ts'
+import { computed, field, object, omitNull, onlyField, optional } from './fields.ts'
 import { multiaddr, partialRecord, peerId, text, textList, texts } from './values.ts'
 
 const kuboJson = object<KuboIdentity>({
@@ -37,8 +37,5 @@ component(peerInfoJson, 'Peer', 'A member and its Kubo.', {
 })
 
 /** `Version` of ipfs-cluster. */
-export const versionJson = converted(object<{ version: string }>({ version: field('version', text) }), {
-  read: ({ version }) => version,
-  write: version => ({ version })
-})
+export const versionJson = onlyField('version', text)
 component(versionJson, 'Version')

@@ -12,7 +12,6 @@ import { authorOf, isPlacedByHand, placedMarkOf, withAuthor, withChosenPeers } f
 import { parsePeerId } from '../../text/codec.ts'
 import { formatTime } from '../../text/time.ts'
 import {
-  type Cid,
   type CopyProgress,
   type FetchProgress,
   type PeerStatus,
@@ -23,7 +22,19 @@ import {
   statuses
 } from '../../types.ts'
 import { component } from '../descriptions.ts'
-import { type Codec, converted, describedObject, field, type Json, object, objectOf, omitEmpty, omitNull, optional } from './fields.ts'
+import {
+  type Codec,
+  converted,
+  describedObject,
+  field,
+  type Json,
+  object,
+  objectOf,
+  omitEmpty,
+  omitNull,
+  onlyField,
+  optional
+} from './fields.ts'
 import {
   choice,
   cid,
@@ -203,10 +214,7 @@ component(pinProgressJson, 'PinProgress', 'How far a pin is, over all its holder
   copies: 'status and progress of each holder'
 })
 
-export const resolvedJson = converted(object<{ readonly cid: Cid }>({ cid: field('cid', cid) }), {
-  read: ({ cid }) => cid,
-  write: (cid: Cid) => ({ cid })
-})
+export const resolvedJson = onlyField('cid', cid)
 
 export function pinToJson(pin: Pin) {
   const author = authorOf(pin)

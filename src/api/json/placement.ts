@@ -1,7 +1,7 @@
 /** The placement of pins as JSON of the REST API. */
 import type { HolderReach, PeerPlacement, PinPlacement, PlannedBytes, PlannedPeer, StayingPins } from '../../types.ts'
 import { component, describeFields } from '../descriptions.ts'
-import { converted, field, object, optional } from './fields.ts'
+import { field, object, onlyField, optional } from './fields.ts'
 import { cid, count, flag, integer, list, nullable, number, peerId, text, textList, textMap } from './values.ts'
 
 const reachJson = object<HolderReach>({
@@ -75,8 +75,5 @@ describeFields(plannedPeerJson, {
   bytes: 'estimates; absent if the size of some pins that move is unknown'
 })
 
-export const planJson = converted(object<{ peers: readonly PlannedPeer[] }>({ peers: field('peers', list(plannedPeerJson)) }), {
-  read: ({ peers }) => peers,
-  write: peers => ({ peers })
-})
+export const planJson = onlyField('peers', list(plannedPeerJson))
 component(planJson, 'Plan', 'How many pins are about to move.')
