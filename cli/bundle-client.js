@@ -7,10 +7,9 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = dirname(import.meta.dirname)
 const outfile = resolve(process.argv[2] ?? join(root, 'dist'), 'src/runtime/http-agent.js')
 
 const { metafile } = await build({

@@ -6,12 +6,11 @@
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 
 /** @typedef {{ name: string, version: string, license: string, author?: string | { name: string } }} Manifest */
 /** @typedef {{ manifest: Manifest, bundles: Set<string>, licenceTexts: Set<string>, comments: Set<string> }} BundledPackage */
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = dirname(import.meta.dirname)
 const folder = resolve(process.argv[2] ?? join(root, 'dist'))
 /** The paths in a metafile are relative to the working directory of its bundler. */
 const bundles = [

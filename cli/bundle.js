@@ -8,9 +8,8 @@ import { randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 
-const root = dirname(dirname(fileURLToPath(import.meta.url)))
+const root = dirname(import.meta.dirname)
 const folder = resolve(process.argv[2] ?? join(root, 'dist'))
 const list = join(folder, 'program/sources.json')
 /** A running peer loads some files late, so those of earlier bundles stay for a while. */

@@ -65,7 +65,6 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
     isClosed = true
     await Promise.allSettled(reading)
   })
-  const owned = opened.move()
   const read = () => {
     let position = 0
     const packed = async function* () {
@@ -80,7 +79,7 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
     }
     return { chunks: pipeline(packed(), createGunzip(), () => {}), bytesRead: () => position }
   }
-  return { bytes: size, read, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return Object.assign(opened.move(), { bytes: size, read })
 }
 
 async function unnamedFile(): Promise<FileHandle> {

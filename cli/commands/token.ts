@@ -278,20 +278,14 @@ function describeToken(token: CallerRights & Partial<ListedToken>): readonly str
   ]
   const validity = !expireAt ? 'until it is removed' : `${isExpired ? 'no, expired on' : 'until'} ${formatUtc(expireAt)}`
   return section(name, [
-    ...rightRows(token),
+    ['May', token.may],
+    ['Prefix', prefix || 'none: all pins'],
     ...(prefix === '' ? [] : usage),
     ['Valid', isRemoving ? 'no, it is being removed' : validity],
     ...(graceUntil ? [['Previous secret', `valid until ${formatUtc(graceUntil)}`]] : []),
     ...(createdAt === undefined ? [] : [['Added', `${formatUtc(createdAt)}${createdBy ? ` by ${createdBy}` : ''}`]]),
     ...(lastUsedAt ? [['Last used', ago(lastUsedAt)]] : [])
   ])
-}
-
-function rightRows({ may, prefix }: CallerRights): readonly (readonly string[])[] {
-  return [
-    ['May', may],
-    ['Prefix', prefix || 'none: all pins']
-  ]
 }
 
 function rowOf(token: ListedToken): readonly string[] {

@@ -43,8 +43,8 @@ export function row<T>(
 }
 
 /** A row that is checked but has no effect. */
-export function inert<T>(key: string, kind: Kind<T>, initial: NoInfer<T>, help: string, exceptions: Exceptions<NoInfer<T>> = {}): Draft<T> {
-  return { ...row(key, kind, initial, help, exceptions), isInert: true }
+export function inert<T>(key: string, kind: Kind<T>, initial: NoInfer<T>, help: string): Draft<T> {
+  return { ...row(key, kind, initial, help), isInert: true }
 }
 
 /** Rows with their paths and variables. @param section path of the section in `service.json` */

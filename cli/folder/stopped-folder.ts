@@ -31,8 +31,7 @@ export async function openStopped(): Promise<StoppedFolder> {
       throw error
     })
   )
-  const owned = opened.move()
-  return { folder, peer, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return Object.assign(opened.move(), { folder, peer })
 }
 
 /** The pins that can still be read from a folder that {@link openStopped} refuses as damaged. */

@@ -7,7 +7,7 @@ import { environment } from '../config/environment.ts'
 import { UncaughtErrors } from '../daemon/uncaught-errors.ts'
 import { lockFolder } from '../folder/lock.ts'
 import { onStopSignal } from '../stop-signals.ts'
-import { changeFollowConfig, type FollowConfig, followConfigVersion, readFollowConfig, writeStatus } from './follow-file.ts'
+import { changeFollowConfig, followConfigVersion, readFollowConfig, writeStatus } from './follow-file.ts'
 import { kuboLogin } from './kubo-login.ts'
 
 const pollMs = 500
@@ -46,7 +46,12 @@ export async function runFollower(folder: string): Promise<void> {
       const found = await followConfigVersion(folder)
       if (found !== version) {
         version = found
-        config = await changed(folder, config, log)
+        try {
+          config = await readFollowConfig(folder)
+        } catch (error) {
+          // If the file is damaged, the previous configuration stays in effect.
+          log.warn({ reason: messageOf(error) }, 'the change is ignored')
+        }
         follower.hurry()
       }
       if (performance.now() - writtenMs >= writeMs) {
@@ -62,14 +67,4 @@ export async function runFollower(folder: string): Promise<void> {
   }
   if (failure !== undefined) throw failure
   log.info({}, config.follows.length === 0 ? 'nothing is followed any more' : 'stopped')
-}
-
-/** Rereads the configuration. If the file is damaged, the previous one stays in effect. */
-async function changed(folder: string, before: FollowConfig, log: Log): Promise<FollowConfig> {
-  try {
-    return await readFollowConfig(folder)
-  } catch (error) {
-    log.warn({ reason: messageOf(error) }, 'the change is ignored')
-    return before
-  }
 }

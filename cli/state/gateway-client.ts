@@ -190,12 +190,7 @@ export class GatewayClient implements AsyncDisposable {
     let bytes = 0
     // So that an answer that trickles counts as silent.
     const isProgress = ({ length }: Uint8Array) => (bytes += length) >= progressBytes && (bytes = 0) === 0
-    const owned = opened.move()
-    return {
-      statusCode: reply.statusCode,
-      headers: reply.headers,
-      chunks: watchdog.watch<Uint8Array>(reply.body, isProgress),
-      [Symbol.dispose]: () => owned.dispose()
-    }
+    const chunks = watchdog.watch<Uint8Array>(reply.body, isProgress)
+    return Object.assign(opened.move(), { statusCode: reply.statusCode, headers: reply.headers, chunks })
   }
 }

@@ -95,7 +95,7 @@ export class GatewaySource implements BlockSource {
         const { statusCode: status } = answer
         if (status >= 500) throw new Error(`it answers ${statusText(status)}`)
         if (status >= 300 && status !== 416) return missing(status === 401 ? 'unreachable' : 'absent', `it answers ${statusText(status)}`)
-        const body = await resumedBody(answer, bytes)
+        const body = await bodyOf(answer, bytes)
         const flaw = flawOf({ cid, bytes: body.bytes })
         if (flaw === undefined) return { cid, bytes: body.bytes }
         if (flaw.kind === 'unsupported') return flaw
@@ -122,8 +122,16 @@ export class GatewaySource implements BlockSource {
   }
 }
 
-/** `start` and the bytes of the answer. They are whole if the answer says so, or if no block is longer. */
-async function bodyOf({ chunks, headers, statusCode }: GatewayAnswer, start: Uint8Array): Promise<{ bytes: Uint8Array; isWhole: boolean }> {
+/**
+ * Returns the block as far as it has arrived. It is whole if the answer says so, or if no block is longer.
+ * @param before its start, after which the request has asked for the rest
+ */
+async function bodyOf(
+  { chunks, headers, statusCode }: GatewayAnswer,
+  before: Uint8Array
+): Promise<{ bytes: Uint8Array; isWhole: boolean }> {
+  if (statusCode === 416) return { bytes: before, isWhole: true }
+  const start = statusCode === 206 ? before : Buffer.of()
   const total = Number(statusCode === 206 ? /\/(\d+)$/.exec(String(headers['content-range']))?.[1] : headers['content-length'])
   const parts = [start]
   let { length } = start
@@ -136,12 +144,6 @@ async function bodyOf({ chunks, headers, statusCode }: GatewayAnswer, start: Uin
     if (isFault(error, 'timeout')) throw error
   }
   return { bytes: Buffer.concat(parts), isWhole: length >= total || length > sectionBytesMax }
-}
-
-/** The block as far as it has arrived. @param before its start, after which the request has asked for the rest */
-async function resumedBody(answer: GatewayAnswer, before: Uint8Array): ReturnType<typeof bodyOf> {
-  if (answer.statusCode === 416) return { bytes: before, isWhole: true }
-  return bodyOf(answer, answer.statusCode === 206 ? before : Buffer.of())
 }
 
 /** Whether the gateway has sent a page instead of the block. A raw block may be HTML itself. */

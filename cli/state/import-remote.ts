@@ -113,14 +113,16 @@ async function* bytesOf(
     const text = await reply.body.text()
     throw peerUnreachable(`${server} answers ${reply.statusCode}: ${text.trim().slice(0, 300)}`)
   }
+  let beginning: string | undefined
+  const chunks = async function* (): AsyncIterable<Uint8Array> {
+    for await (const chunk of reply.body) {
+      beginning ??= chunk.toString('latin1', 0, 100)
+      yield chunk
+    }
+  }
+  const trailers = (yield* withoutTrailerLine(chunks())) ?? reply.trailers
   // Without trailers, a content length or the end of a JSON array shows that the list is complete. ipfs-cluster before 1.0 relies on that.
-  let showsItsEnd = reply.headers['content-length'] !== undefined
-  const trailers =
-    (yield* withoutTrailerLine(
-      observed(reply.body, beginning => {
-        showsItsEnd ||= /^\s*\[/.test(beginning)
-      })
-    )) ?? reply.trailers
+  const showsItsEnd = reply.headers['content-length'] !== undefined || /^\s*\[/.test(beginning ?? '')
   // Kubo sends this trailer only if the list has failed, a cluster always.
   if (isOfCluster && trailers[streamErrorTrailer] === undefined && !showsItsEnd) {
     const message = `the list of ${server} may be incomplete: it came without the trailers that mark its end. Connect without a proxy, or upgrade the server`
@@ -128,19 +130,6 @@ async function* bytesOf(
   }
   const failure = [trailers[streamErrorTrailer] ?? []].flat().filter(Boolean).join('; ')
   if (failure !== '') throw peerUnreachable(`the list of ${server} broke off: ${failure}`)
-}
-
-/** Passes the bytes through, and gives the start of the first chunk to `onStart`. */
-async function* observed(
-  bytes: AsyncIterable<Uint8Array>,
-  onStart: (beginning: string) => void
-): AsyncGenerator<Uint8Array, void, undefined> {
-  let isFirst = true
-  for await (const chunk of bytes) {
-    if (isFirst) onStart(Buffer.from(chunk.subarray(0, 100)).toString('latin1'))
-    isFirst = false
-    yield chunk
-  }
 }
 
 function unauthorized(server: string): ClusterError {

@@ -32,14 +32,12 @@ export async function importSource(given: { readonly name: string; readonly byte
   const notes = await readThrough(stored, given.name)
   const { chunks, bytesRead } = stored.read()
   opened.defer(() => void chunks.destroy())
-  const owned = opened.move()
-  return {
+  return Object.assign(opened.move(), {
     notes,
     pins: pinsInFile(chunks, freshNotes()),
     bytes: notes.isExport ? chunks : null,
-    share: () => Math.min(1, bytesRead() / Math.max(1, stored.bytes)),
-    [Symbol.asyncDispose]: () => owned.disposeAsync()
-  }
+    share: () => Math.min(1, bytesRead() / Math.max(1, stored.bytes))
+  })
 }
 
 async function readThrough(stored: StoredInput, name: string): Promise<SourceNotes> {

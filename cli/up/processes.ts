@@ -1,7 +1,6 @@
 /** Child processes of `flotilla up`. Each has a log file and a lock; one that ends unexpectedly is reported. */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { closeSync, openSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { lockFolder } from '../folder/lock.ts'
 
@@ -44,25 +43,21 @@ export class Child {
   }
 
   static async start(options: ChildOptions): Promise<Child> {
-    const log = openSync(join(options.folder, 'log'), 'a', 0o600)
+    await using log = await open(join(options.folder, 'log'), 'a', 0o600)
+    // A process group of its own, so that Ctrl-C in a terminal reaches only `up`, which then stops all processes in order.
+    const child = spawn(options.command, options.args, {
+      env: options.variables as NodeJS.ProcessEnv,
+      stdio: ['ignore', log.fd, log.fd],
+      detached: true
+    })
+    const started = new Child(options, child)
     try {
-      // A process group of its own, so that Ctrl-C in a terminal reaches only `up`, which then stops all processes in order.
-      const child = spawn(options.command, options.args, {
-        env: options.variables as NodeJS.ProcessEnv,
-        stdio: ['ignore', log, log],
-        detached: true
-      })
-      const started = new Child(options, child)
-      try {
-        if (child.pid !== undefined && !options.locksFolder) started.#lock = await lockFolder(options.folder, { pid: child.pid })
-      } catch (error) {
-        started.kill()
-        throw error
-      }
-      return started
-    } finally {
-      closeSync(log)
+      if (child.pid !== undefined && !options.locksFolder) started.#lock = await lockFolder(options.folder, { pid: child.pid })
+    } catch (error) {
+      started.kill()
+      throw error
     }
+    return started
   }
 
   get pid(): number {

@@ -44,7 +44,6 @@ interface Ending {
   readonly keys?: Manifest['keys']
   readonly waived?: Manifest['waived']
   readonly trend?: Manifest['trend']
-  readonly details?: unknown
 }
 
 export class SnapshotDraft {
@@ -126,16 +125,7 @@ export class SnapshotDraft {
    * lacks the keys or the state and that is not `waived`
    * @throws ClusterError `refused` if blocks that the run has relied on may be gone
    */
-  async commit({
-    isComplete,
-    isUnconfirmed,
-    logIndex,
-    continues = [],
-    keys = 'none',
-    waived,
-    trend,
-    details = null
-  }: Ending): Promise<Snapshot> {
+  async commit({ isComplete, isUnconfirmed, logIndex, continues = [], keys = 'none', waived, trend }: Ending): Promise<Snapshot> {
     const { target, clock } = this.#parts
     const { id, start, signal } = this.#settings
     await this.flush()
@@ -156,7 +146,7 @@ export class SnapshotDraft {
       written: this.written,
       parts,
       ...view,
-      details
+      details: null
     }
     const records = await this.#requireNoLoss()
     const isNews = this.#catalog.snapshots.some(({ id, verdict }) => this.verdicts.has(id) && this.verdicts.get(id) !== verdict)

@@ -29,14 +29,9 @@ export async function shortageOf(client: CountingClient, overview: Pick<Overview
   return shortage
 }
 
-async function lastCount(client: CountingClient): Promise<Shortage | null> {
-  try {
-    return await client.shortage()
-  } catch (error) {
-    // The rest of the status is most needed when the peer is in trouble.
-    if (!(error instanceof ClusterError)) throw error
-    return null
-  }
+function lastCount(client: CountingClient): Promise<Shortage | null> {
+  // The rest of the status is most needed when the peer is in trouble.
+  return client.shortage().catch(error => (error instanceof ClusterError ? null : Promise.reject(error)))
 }
 
 /** One line for each kind of pins that lack copies. @param quote encloses the command that lists them */

@@ -65,12 +65,12 @@ export async function recoverPins(args: readonly string[], options: CommonOption
 class Checks {
   hasFailed = false
   readonly #client: FlotillaClient
-  readonly #totals = { copies: 0, bytes: 0 }
   readonly #line: Progress
+  readonly #totals = { copies: 0, bytes: 0 }
 
   constructor(client: FlotillaClient, line: Progress) {
-    this.#line = line
     this.#client = client
+    this.#line = line
   }
 
   get progress(): string {
