@@ -5,7 +5,7 @@ import type { CommonOptions } from './connection.ts'
 /** The options of a command are known only inside its definition, so that different commands fit into one list. */
 export type Command = CommandModule<CommonOptions, CommonOptions>
 
-interface Definition<Options> {
+export interface Definition<Options> {
   /** Top-level commands get their name and description from `main.ts`, which lists them without loading them. */
   readonly command?: string | readonly string[]
   readonly describe?: string

@@ -2,26 +2,25 @@
 import { type ClusterConfig, type ConfigEntry, clusterConfigJson, configEntryJson } from '../../src/api/config.ts'
 import { invalid } from '../../src/errors.ts'
 import { isNameOfKey, unknownKey } from '../../src/policy.ts'
-import { command, group } from '../command.ts'
+import { group } from '../command.ts'
 import { variableOf } from '../config/rows.ts'
-import { type CommonOptions, connect } from '../connection.ts'
+import { type CommonOptions } from '../connection.ts'
 import { noteLine, printJson, printLine, printLines, tableOf } from '../output.ts'
+import { peerCommand } from '../peer-command.ts'
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls', 'list'],
   describe: 'List the keys that can be set, their values, and where each comes from',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     print(await client.config(), options)
   }
 })
 
-const getCommand = command({
+const getCommand = peerCommand({
   command: 'get <key>',
   describe: 'Print the value that applies on the contacted peer',
   builder: parser => parser.positional('key', { type: 'string', demandOption: true, describe: 'A key, with or without its section' }),
-  async handler({ key: name, ...options }) {
-    await using client = connect(options)
+  async handler({ key: name, ...options }, client) {
     const entry = (await client.config()).settings.find(({ key }) => isNameOfKey(name, key))
     if (entry === undefined) throw unknownKey(name)
     if (options.json) printJson(configEntryJson.write(entry))
@@ -29,7 +28,7 @@ const getCommand = command({
   }
 })
 
-const setCommand = command({
+const setCommand = peerCommand({
   command: 'set <settings..>',
   describe: 'Set keys for all peers, without a restart',
   builder: parser =>
@@ -38,20 +37,18 @@ const setCommand = command({
       .example('$0 config set replication_factor_min=2 replication_factor_max=3', 'copies of new pins; existing pins keep their factors')
       .example('$0 config set allocate_by=tag:region,tag:zone', 'a list')
       .epilogue('All keys change, or none. A value wins over the file and the variables of every peer, also of one that joins later.'),
-  async handler({ settings, ...options }) {
+  async handler({ settings, ...options }, client) {
     const set = valuesOf(settings)
-    await using client = connect(options)
     print(await client.changeConfig({ set }), options)
   }
 })
 
-const unsetCommand = command({
+const unsetCommand = peerCommand({
   command: 'unset <keys..>',
   describe: 'Let each peer follow its own file again',
   builder: parser =>
     parser.positional('keys', { type: 'string', array: true, demandOption: true, describe: 'Keys, with or without their sections' }),
-  async handler({ keys, ...options }) {
-    await using client = connect(options)
+  async handler({ keys, ...options }, client) {
     print(await client.changeConfig({ unset: keys }), options)
   }
 })

@@ -4,14 +4,14 @@ import { collectedJson } from '../../src/api/json/repositories.ts'
 import { formatDuration } from '../../src/text/codec.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { PeerId, Problem } from '../../src/types.ts'
-import { command, group } from '../command.ts'
+import { group } from '../command.ts'
 import { canAsk, confirm } from '../confirm.ts'
-import { connect } from '../connection.ts'
 import { parseValidity } from '../option-values.ts'
 import { Failed, noteLine, Progress, printJson, printLine, printLines } from '../output.ts'
+import { peerCommand } from '../peer-command.ts'
 import { describeGcPauses } from './health/gc-pauses.ts'
 
-const pauseCommand = command({
+const pauseCommand = peerCommand({
   command: 'pause',
   describe: 'Pause the automatic garbage collections of all peers',
   builder: parser =>
@@ -19,9 +19,8 @@ const pauseCommand = command({
       .option('for', { type: 'string', describe: 'Length of the pause, such as 2h or 3d [default: until it is lifted]' })
       .option('reason', { type: 'string', describe: 'Text that "flotilla status" shows' })
       .epilogue('It stops neither "flotilla ipfs gc", nor a Kubo that runs with --enable-gc.'),
-  async handler({ for: time, reason, ...options }) {
+  async handler({ for: time, reason, ...options }, client) {
     const forMs = time === undefined ? undefined : parseValidity('--for', time)
-    await using client = connect(options)
     await client.pauseAutoGc({ forMs, reason })
     const end = forMs === undefined ? 'until you run "flotilla ipfs gc resume"' : `for ${formatDuration(Math.ceil(forMs / 1_000) * 1_000)}`
     if (options.json) printJson({ paused: true })
@@ -29,15 +28,14 @@ const pauseCommand = command({
   }
 })
 
-const resumeCommand = command({
+const resumeCommand = peerCommand({
   command: 'resume',
   describe: 'Lift the pause that "flotilla ipfs gc pause" has set',
   builder: parser =>
     parser
       .option('all', { type: 'boolean', default: false, describe: 'Also lift the pauses that the cluster has begun by itself' })
       .epilogue('Those pauses protect blocks without a pin, such as the uploads of the last hour. "flotilla status" lists them.'),
-  async handler({ all, ...options }) {
-    await using client = connect(options)
+  async handler({ all, ...options }, client) {
     const { gcPauses: before = [] } = await client.overview()
     await client.resumeAutoGc(all ? { all } : {})
     const overview = await client.overview()
@@ -51,7 +49,7 @@ const resumeCommand = command({
   }
 })
 
-const collectCommand = command({
+const collectCommand = peerCommand({
   command: 'gc',
   describe: 'Delete unpinned blocks from the Kubos of all peers',
   builder: parser =>
@@ -67,8 +65,7 @@ const collectCommand = command({
       .command(pauseCommand)
       .command(resumeCommand)
       .epilogue('With --json it prints a line for each removed block. If a peer fails, the others continue, and the exit code is 1.'),
-  async handler({ local, yes, ...options }) {
-    await using client = connect(options)
+  async handler({ local, yes, ...options }, client) {
     const overview = await client.overview()
     const { peers, answeredBy, problemDetails = [] } = overview
     describeGcPauses(overview).forEach(noteLine)

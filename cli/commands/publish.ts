@@ -4,16 +4,14 @@ import { linkIn, type Publication, publicationJson, publisherAddress, requirePub
 import { invalid } from '../../src/errors.ts'
 import { counted } from '../../src/text/counted.ts'
 import { withPositional } from '../arguments.ts'
-import { command } from '../command.ts'
-import { connect } from '../connection.ts'
 import { parseMetadata } from '../option-values.ts'
 import { ago, noteLine, printJson, printLine, printLines, section, sizeOrDash } from '../output.ts'
+import { peerCommand } from '../peer-command.ts'
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls', 'list'],
   describe: 'List the published pinsets, with their links and what followers hold',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const publications = await client.publications()
     if (publications.length === 0 && !options.json) noteLine('There are no published pinsets: "flotilla publish NAME" creates one.')
     for (const publication of publications) {
@@ -61,17 +59,16 @@ export function followersOf({ copies }: Pick<Publication, 'copies'>): string {
   return `${followers} with ${sizeOrDash(space)}; ${proven} passed the block check${doubts}${gone}; the last reported ${ago(reportedAt)}${more}`
 }
 
-const removeCommand = command({
+const removeCommand = peerCommand({
   command: 'rm <name>',
   describe: 'Stop publishing a pinset; its link stops working, and all pins stay, at followers too',
   builder: parser => parser.positional('name', { type: 'string', demandOption: true, describe: 'Name of the published pinset' }),
-  async handler({ name, ...options }) {
-    await using client = connect(options)
+  async handler({ name }, client) {
     await client.unpublish(name)
   }
 })
 
-export const publishCommand = command({
+export const publishCommand = peerCommand({
   builder: parser =>
     withPositional(parser)
       .positional('name', { type: 'string', describe: 'Name of the pinset, which followers see' })
@@ -99,12 +96,11 @@ export const publishCommand = command({
       .epilogue(
         'Followers fetch the list from the gateway port (api.gateway in service.json). If you publish a name again, the link stays, and so do the options that you leave out; but either of --prefix and --meta replaces both. --prefix "" removes the prefix, and --no-names and --no-customers turn those off.'
       ),
-  async handler({ name, prefix, meta, customers, names, address, ...options }) {
+  async handler({ name, prefix, meta, customers, names, address, ...options }, client) {
     if (name === undefined) throw invalid('which name? flotilla publish NAME, or "flotilla publish ls" for what is published')
     requirePublicationName(name)
     const metadata = parseMetadata(meta)
     const addresses = address.map(publisherAddress)
-    await using client = connect(options)
     const before = (await client.publications()).find(publication => publication.name === name)
     // The API replaces all options. Without the earlier prefix it would publish all pins, and a list cannot be taken back.
     const chosen = prefix === undefined && meta.length === 0 ? before : { prefix, metadata }

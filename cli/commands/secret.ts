@@ -3,9 +3,9 @@
 import { secretStatusJson } from '../../src/api/json/secret.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { PeerSecret, SecretStatus } from '../../src/types.ts'
-import { command, group } from '../command.ts'
-import { connect } from '../connection.ts'
+import { group } from '../command.ts'
 import { noteLine, printJson, printLine, printLines, tableOf } from '../output.ts'
+import { peerCommand } from '../peer-command.ts'
 
 const labels: Readonly<Record<PeerSecret['knows'], string>> = {
   new: 'the new one',
@@ -16,11 +16,10 @@ const labels: Readonly<Record<PeerSecret['knows'], string>> = {
   unknown: 'not known'
 }
 
-const statusCommand = command({
+const statusCommand = peerCommand({
   command: 'status',
   describe: 'Show which secrets each peer accepts',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const status = await client.secretStatus()
     if (options.json) printJson(secretStatusJson.write(status))
     else if (status.isReplacing) {
@@ -39,7 +38,7 @@ const statusCommand = command({
   }
 })
 
-const replaceCommand = command({
+const replaceCommand = peerCommand({
   command: 'replace',
   describe: 'Give all peers a new secret while they run',
   builder: parser =>
@@ -53,8 +52,7 @@ const replaceCommand = command({
         'All members must be running. Each writes the new secret to its service.json. If the command is interrupted, run it again: the old secret ' +
           'stays valid until all members have the new one. Invitations that were printed before become invalid.'
       ),
-  async handler({ 'keep-old': keepOld, ...options }) {
-    await using client = connect(options)
+  async handler({ 'keep-old': keepOld, ...options }, client) {
     const status = await client.replaceSecret({ keepOld })
     if (options.json) return printJson(secretStatusJson.write(status))
     const where = `${counted(status.peers.length, 'peer')} ${status.peers.length === 1 ? 'has' : 'have'} a new secret, in cluster.secret of service.json`
@@ -64,11 +62,10 @@ const replaceCommand = command({
   }
 })
 
-const endOldCommand = command({
+const endOldCommand = peerCommand({
   command: 'end-old',
   describe: 'Revoke the old secret after "secret replace --keep-old"',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const status = await client.endOldSecret()
     if (options.json) printJson(secretStatusJson.write(status))
     else printLine('the old secret is no longer valid')

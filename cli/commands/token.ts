@@ -20,9 +20,9 @@ import type { FlotillaClient } from '../../src/client/node-client.ts'
 import { invalid } from '../../src/errors.ts'
 import { counted } from '../../src/text/counted.ts'
 import { formatTime } from '../../src/text/time.ts'
-import { command, group } from '../command.ts'
+import { group } from '../command.ts'
 import { canAsk, confirm, yesOption } from '../confirm.ts'
-import { type CommonOptions, connect } from '../connection.ts'
+import { type CommonOptions } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
 import {
   ago,
@@ -38,13 +38,14 @@ import {
   sizeOrDash,
   tableOf
 } from '../output.ts'
+import { peerCommand } from '../peer-command.ts'
 import { restorableNames, undoLines, withDomains } from './names/restore.ts'
 import { fateOfContent } from './pin/remove.ts'
 
 const nameArgument = { type: 'string', demandOption: true, describe: 'Name of the token' } as const
 const unlimited = 'unlimited'
 
-const addCommand = command({
+const addCommand = peerCommand({
   command: 'add <name>',
   describe: 'Create a token and print it; it is not shown again',
   builder: parser =>
@@ -64,11 +65,10 @@ const addCommand = command({
         'All ports of all peers accept the token: as "Authorization: Bearer TOKEN", as the password of any user, and as the key of a pinning service. ' +
           'For flotilla itself, put it into the variable FLOTILLA_TOKEN, or a file with it into FLOTILLA_TOKEN_FILE.'
       ),
-  async handler({ name, may, prefix, for: time, 'max-pins': pinsMax, 'max-bytes': size, 'max-copies': copiesMax, ...options }) {
+  async handler({ name, may, prefix, for: time, 'max-pins': pinsMax, 'max-bytes': size, 'max-copies': copiesMax, ...options }, client) {
     requireTokenName(name)
     // An empty prefix mostly comes from an unset variable in a script, and the customer would get the pins of everybody.
     if (prefix === '') throw invalid('--prefix is empty: leave it out for a token for all pins')
-    await using client = connect(options)
     const made = await client.addToken(name, {
       may,
       prefix,
@@ -83,11 +83,10 @@ const addCommand = command({
   }
 })
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls', 'list'],
   describe: 'List the tokens, with their limits and what they use',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const tokens = await client.tokens()
     if (options.json) for (const token of tokens) printJson(tokenJson.write(token))
     else if (tokens.length === 0) noteLine('There are no tokens: "flotilla token add" creates one.')
@@ -99,13 +98,12 @@ const listCommand = command({
   }
 })
 
-const showCommand = command({
+const showCommand = peerCommand({
   command: 'show [name]',
   describe: 'Show the limits of a token and what it uses; without a name, of your own',
   builder: parser => parser.positional('name', { type: 'string', describe: 'Name of the token [default: the one in FLOTILLA_TOKEN]' }),
-  async handler({ name, ...options }) {
+  async handler({ name, ...options }, client) {
     if (name !== undefined) requireTokenName(name)
-    await using client = connect(options)
     if (name === undefined) return showCaller(await client.caller(), options)
     const token = await client.token(name)
     if (options.json) return printJson(tokenJson.write(token))
@@ -114,7 +112,7 @@ const showCommand = command({
   }
 })
 
-const editCommand = command({
+const editCommand = peerCommand({
   command: 'edit <name>',
   describe: 'Change the right, the validity or the limits of a token; its secret and its pins stay',
   builder: parser =>
@@ -127,7 +125,7 @@ const editCommand = command({
       .option('max-copies', { type: 'string', describe: `Maximum number of copies of each new pin, or "${unlimited}"` })
       .option('end-grace', { type: 'boolean', describe: 'Revoke the previous secret now; see "token rotate --grace"' })
       .example('$0 token edit site --for 1y --max-bytes 50GB --max-pins unlimited', 'a larger plan for another year'),
-  async handler({ name, may, 'end-grace': endsGrace, ...options }) {
+  async handler({ name, may, 'end-grace': endsGrace, ...options }, client) {
     requireTokenName(name)
     const limit = (option: 'for' | 'max-pins' | 'max-bytes' | 'max-copies', parse: (option: string, text: string) => number) => {
       const text = options[option]
@@ -141,7 +139,6 @@ const editCommand = command({
     }
     if (may === undefined && !endsGrace && Object.values(limits).every(value => value === undefined))
       throw invalid('nothing to change: give --for, --may, --max-pins, --max-bytes or --max-copies')
-    await using client = connect(options)
     const token = await client.changeToken(name, { may, endsGrace, ...limits })
     if (options.json) return printJson(changedTokenJson.write(token))
     printLines(describeToken(token))
@@ -152,7 +149,7 @@ const editCommand = command({
   }
 })
 
-const rotateCommand = command({
+const rotateCommand = peerCommand({
   command: 'rotate <name>',
   describe: 'Give a token a new secret and print it; the previous one is revoked on all peers',
   builder: parser =>
@@ -160,10 +157,9 @@ const rotateCommand = command({
       type: 'string',
       describe: 'Keep the previous secret valid for this long, such as 1h or 7d [default: revoke it now]'
     }),
-  async handler({ name, grace, ...options }) {
+  async handler({ name, grace, ...options }, client) {
     requireTokenName(name)
     const graceMs = grace === undefined ? undefined : parseValidity('--grace', grace)
-    await using client = connect(options)
     const token = await client.rotateToken(name, { graceMs })
     await deliverSecret(name, options.json ? JSON.stringify(rotatedTokenJson.write(token)) : token.token.reveal())
     if (options.json) return
@@ -174,7 +170,7 @@ const rotateCommand = command({
   }
 })
 
-const removeCommand = command({
+const removeCommand = peerCommand({
   command: ['rm <name>', 'remove <name>'],
   describe: 'Revoke a token on all peers at once; by default its pins stay',
   builder: parser =>
@@ -186,8 +182,7 @@ const removeCommand = command({
         describe: 'Also remove its pins and names. If it is interrupted, run it again'
       })
       .option('yes', { ...yesOption, describe: 'Do not ask for confirmation of --with-pins' }),
-  async handler({ name, 'with-pins': withPins, yes, ...options }) {
-    await using client = connect(options)
+  async handler({ name, 'with-pins': withPins, yes, ...options }, client) {
     if (withPins) return await removeWithPins(client, name, { ...options, yes })
     const removed = await client.removeToken(name)
     if (options.json) printJson(removedTokenJson.write(removed))

@@ -1,14 +1,12 @@
 /** `flotilla version`: the version of the answering peer. `--version` prints that of the program itself. */
 
 import { versionJson } from '../../src/api/json/peers.ts'
-import { command } from '../command.ts'
-import { connect } from '../connection.ts'
 import { noteLine, printJson, printLine } from '../output.ts'
+import { peerCommand } from '../peer-command.ts'
 import { withoutKubo } from '../up/nodes/layout.ts'
 
-export const versionCommand = command({
-  async handler(options) {
-    await using client = connect(options)
+export const versionCommand = peerCommand({
+  async handler(options, client) {
     const version = await client.version()
     if (options.json) return printJson(versionJson.write(version))
     printLine(version)

@@ -5,9 +5,8 @@ import { sideBySide } from '../../../src/runtime/root-window.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
 import type { Pin } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { clearProgress, noteLine, Progress, printJson, printLine, sizeOrDash } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
 import { CopiesDisplay, waitForCopies, waitOption, warnIfNotAllocated } from '../pin/wait.ts'
 import { UploadForm } from './upload-form.ts'
@@ -23,7 +22,7 @@ const uploadWaitOption = {
   describe: 'Print the number of copies, and with available or all wait for those too. --no-wait returns before a second copy exists'
 }
 
-export const addCommand = command({
+export const addCommand = peerCommand({
   builder: parser =>
     withPinOptions(
       parser
@@ -56,10 +55,9 @@ export const addCommand = command({
       .epilogue(
         'It succeeds once the content survives the loss of any one machine. If it fails, nothing of it is pinned; if you stop it while it waits for copies, the pins stay. Symbolic links in folders are uploaded as links.'
       ),
-  async handler(options) {
+  async handler(options, client) {
     const wanted = pinOptionsOf(options)
     const form = await UploadForm.of(options.paths, options)
-    await using client = connect(options)
     const asked = { ...wanted, ...(await allocationsOf(client, options)) }
     const { wrapWithDirectory, cidVersion } = options
     const wait = options.wait === 'committed' ? undefined : options.wait

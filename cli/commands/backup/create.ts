@@ -7,13 +7,12 @@ import type { BackupReport } from '../../../src/types.ts'
 import type { Created, CreateOptions, Unsaved } from '../../backup/create.ts'
 import { type PassphraseOptions, readPassphrase } from '../../backup/passphrase.ts'
 import { failureOf, identifyTarget, RefusedRun, reportBackup } from '../../backup/report.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, shellWord, sizeOrDash } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { describeWaived, omissions, openRepository, snapshotJson, unconfirmedWarning } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
-export const createCommand = command({
+export const createCommand = peerCommand({
   command: 'create <target>',
   describe: 'Save the content, the pins, tokens, names, published pinsets and deny rules',
   builder: parser =>
@@ -37,9 +36,8 @@ export const createCommand = command({
         'Content is not encrypted. The exit code is 3 if the snapshot was made, but lacks content that the cluster has had, the private keys, or the tokens and names. ' +
           'It is also 3 if the cluster has no majority: the snapshot then has the state of one peer, and may lack the latest changes.'
       ),
-  async handler({ target, json, maxDrop, prefix = '', withoutKeys, onlyPins, ...options }) {
+  async handler({ target, json, maxDrop, prefix = '', withoutKeys, onlyPins, ...options }, client) {
     const waived = onlyPins ? 'state' : withoutKeys ? 'keys' : undefined
-    await using client = connect(options)
     const caller = await client.caller()
     if (caller.prefix !== '') {
       const way = `"flotilla state export" saves its pins, and the operator can save its content with --prefix ${shellWord(caller.prefix)}`

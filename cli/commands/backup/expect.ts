@@ -2,12 +2,11 @@
 
 import { backupTargetIdPattern } from '../../../src/api/backup.ts'
 import { identifyTarget } from '../../backup/report.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { parseDurationOption } from '../../option-values.ts'
 import { printJson, printLine, roughly } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
-export const expectCommand = command({
+export const expectCommand = peerCommand({
   command: 'expect <within>',
   describe: 'Set how long "flotilla health" waits for the next backup before it warns',
   builder: parser =>
@@ -25,8 +24,7 @@ export const expectCommand = command({
       })
       .example('$0 backup expect never --target /mnt/old', 'after you have retired one target')
       .example('$0 backup expect never', 'after you have stopped making backups'),
-  async handler({ within: { ms }, target, ...options }) {
-    await using client = connect(options)
+  async handler({ within: { ms }, target, ...options }, client) {
     const targetId = target === undefined || backupTargetIdPattern.test(target) ? target : identifyTarget(target).targetId
     await client.expectBackups(ms, { targetId })
     if (options.json) return printJson({ within_ms: ms })

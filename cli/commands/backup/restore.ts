@@ -6,18 +6,17 @@ import { counted } from '../../../src/text/counted.ts'
 import type { Restored, Unrestored } from '../../backup/restore.ts'
 import type { RestoreSize } from '../../backup/restore-size.ts'
 import { restoreStateOptions, type StateOutcome } from '../../backup/saved-state.ts'
-import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import { parsePastTime } from '../../option-values.ts'
 import { Failed, formatUtc, incompleteExitCode, noteLine, printJson, printLines, sizeOrDash } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { omissions, openRepository, unconfirmedWarning } from './repository.ts'
 import { LeftOutPins, toItsEnd, withTransfer } from './transfer.ts'
 
 /** The options that choose a snapshot, or what is taken from it. */
 const snapshotOptions = ['cid', 'prefix', 'at', 'snapshot', 'expired', 'pin-incomplete', 'bring-back-removed'] as const
 
-export const restoreCommand = command({
+export const restoreCommand = peerCommand({
   command: 'restore <target>',
   describe: 'Restore a snapshot into an empty or a running cluster; nothing is removed',
   builder: parser =>
@@ -48,14 +47,13 @@ export const restoreCommand = command({
       .example('$0 backup restore /mnt/backup --passphrase-file pass.txt', 'everything; resumes after an interruption')
       .example('$0 backup restore /mnt/backup --prefix ann/ --at 2026-05-11', 'what one customer had on that day')
       .epilogue('A pin counts as restored when a Kubo has pinned all of it. If some are not, they are listed, and the exit code is 3.'),
-  async handler(options) {
+  async handler(options, client) {
     const { target, json, prefix = '', snapshot: id, dryRun: isTrial, pinIncomplete: pinsIncomplete } = options
     if (id !== undefined && options.at !== undefined) throw invalid('--at and --snapshot exclude each other: give one of them')
     const excluded = options.lost ? snapshotOptions.find(name => options[name]) : undefined
     if (excluded) throw invalid(`--lost and --${excluded} exclude each other: --lost restores only content, for pins that the cluster has`)
     const at = options.at === undefined ? undefined : parsePastTime('--at', options.at, 'end')
     const cids = (options.cid ?? []).map(parseCid)
-    await using client = connect(options)
     if ((await client.caller()).may !== 'administer')
       throw new ClusterError(
         { code: 'unauthorized', isKnown: true },

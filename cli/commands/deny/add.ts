@@ -10,12 +10,11 @@ import { inParallel } from '../../../src/runtime/pool.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
-import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
 import { formatUtc, incompleteExitCode, noteLine, Progress, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
@@ -26,7 +25,7 @@ const namedOwnersMax = 10
 /** The other fields of a line are not ignored, because they may have another address, or say that this one must stay. */
 const listAdvice = 'put each address on its own line, without a heading or a reason. "cut -d, -f1" takes the first column of a table'
 
-export const denyAddCommand = command({
+export const denyAddCommand = peerCommand({
   command: 'add <targets..>',
   describe: 'Take CIDs down: stop serving them, remove all pins that contain them, and delete their blocks',
   builder: parser =>
@@ -55,7 +54,7 @@ export const denyAddCommand = command({
       .epilogue(
         `Exit codes: 0 the blocks are removed from all peers; ${incompleteExitCode} the rules are in force, but a Kubo has or may have the blocks; 1 a CID was not denied.`
       ),
-  async handler({ reason = '', dryRun, yes, json, ...options }) {
+  async handler({ reason = '', dryRun, yes, json, ...options }, client) {
     const searchMs = parseDurationOption(options.searchTimeout)
     const timeoutMs = parseDurationOption(options.waitTimeout)
     await using input = await reportedTargets(options.targets)
@@ -65,7 +64,6 @@ export const denyAddCommand = command({
       )
     if (!dryRun) requireReason(reason)
     if (!yes && !dryRun && !canAsk(input)) throw invalid('this deletes content: add --yes to do it, or --dry-run to see what it selects')
-    await using client = connect(options)
     const targets = await Array.fromAsync(input.items)
     const searched = await search(client, targets, { searchMs, pinsMax: dryRun || json ? listedPinsMax : shownPinsMax })
     const { findings } = searched

@@ -8,10 +8,10 @@ import { batches } from '../../../src/runtime/batches.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
-import { command, group } from '../../command.ts'
-import { connect } from '../../connection.ts'
+import { group } from '../../command.ts'
 import type { InputItems } from '../../input-items.ts'
 import { formatUtc, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { denyAddCommand, reportedTargets, targetsOption } from './add.ts'
 import { RemovalReport } from './removal.ts'
 
@@ -20,16 +20,15 @@ const rowsMax = 1_000
 /** CIDs in one message. */
 const namedMax = 10
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls [targets..]', 'list [targets..]'],
   describe: 'List the deny rules, the newest first, and the peers that still have blocks',
   builder: parser =>
     parser
       .positional('targets', { ...targetsOption, describe: 'Only the rules for these CIDs or URLs; - reads a list from stdin' })
       .epilogue('With CIDs, the exit code is 0 only if each has a rule, and its blocks are removed from all peers: see "deny add".'),
-  async handler({ targets = [], json, ...options }) {
+  async handler({ targets = [], json }, client) {
     await using input = await reportedTargets(targets)
-    await using client = connect(options)
     if (targets.length === 0) {
       const { rules } = await print(client.denyRules(), { json })
       if (rules === 0 && !json) noteLine('There are no deny rules.')
@@ -42,16 +41,15 @@ const listCommand = command({
   }
 })
 
-const removeCommand = command({
+const removeCommand = peerCommand({
   command: ['rm <targets..>', 'remove <targets..>'],
   describe: 'Remove deny rules, so that the content can be pinned and served again',
   builder: parser =>
     parser
       .positional('targets', { ...targetsOption, demandOption: true, describe: 'CIDs, in any version; - reads a list from stdin' })
       .epilogue('Pins that were taken down stay in the trash. Their blocks are removed, so they need another source.'),
-  async handler({ targets, json, ...options }) {
+  async handler({ targets, json }, client) {
     await using input = await reportedTargets(targets)
-    await using client = connect(options)
     const { rules, requireAll } = await namedRules(client, input)
     await inParallel(rules, async rule => {
       await client.removeDenyRule(rule.cid)

@@ -3,12 +3,11 @@
 import { eventJson } from '../../../src/api/json/monitoring.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import type { ClusterEvent } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 import { formatUtc, printJson, printLine } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
-export const eventsCommand = command({
+export const eventsCommand = peerCommand({
   builder: parser =>
     parser
       .option('follow', { type: 'boolean', default: false, describe: 'Print new events as they come, until Ctrl-C' })
@@ -19,10 +18,9 @@ export const eventsCommand = command({
         describe: 'Only events before this time, or before the event with this id'
       })
       .example('$0 events --follow', 'moving pins, and problems as they begin and end'),
-  async handler(options) {
+  async handler(options, client) {
     const before = options.before === undefined ? undefined : cursorOf(options.before)
     const since = options.since === undefined ? 0 : parsePastTime('--since', options.since, 'start')
-    await using client = connect(options)
     for await (const event of client.events({ follow: options.follow, limit: options.limit, before })) {
       if (event.timestamp < since) continue
       if (options.json) printJson(eventJson.write(event))

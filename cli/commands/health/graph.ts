@@ -1,16 +1,14 @@
 /** `flotilla health graph`: the connections of peers and Kubos as a graph for Graphviz. */
 
 import { type ConnectionGraph, graphJson } from '../../../src/api/json/monitoring.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { printJson, printLines, visible } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
-export const graphCommand = command({
+export const graphCommand = peerCommand({
   command: 'graph',
   describe: 'Print the connections between peers and between their Kubos as a graph for Graphviz',
   builder: parser => parser.example('$0 health graph | dot -Tsvg > graph.svg', 'a picture of the connections'),
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const graph = await client.graph()
     if (options.json) printJson(graphJson.write(graph))
     else printLines(drawingOf(graph))

@@ -3,19 +3,17 @@
 import { alertJson, type Metric, metricJson } from '../../../src/api/json/monitoring.ts'
 import { invalid } from '../../../src/errors.ts'
 import { nameOf } from '../../../src/text/name-lists.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { formatUtc, printJson, printLine, printLines, roughly, sizeOrDash, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
-export const metricsCommand = command({
+export const metricsCommand = peerCommand({
   command: 'metrics [name]',
   describe: 'Show a metric of every peer; without a name, list the metrics',
   builder: parser =>
     parser
       .positional('name', { type: 'string', describe: 'Name of the metric, such as freespace' })
       .example('$0 health metrics freespace', 'free space of each Kubo'),
-  async handler({ name, ...options }) {
-    await using client = connect(options)
+  async handler({ name, ...options }, client) {
     if (name === undefined) {
       const names = await client.metricNames()
       if (options.json) printJson(names)
@@ -39,11 +37,10 @@ export const metricsCommand = command({
   }
 })
 
-export const alertsCommand = command({
+export const alertsCommand = peerCommand({
   command: 'alerts',
   describe: 'List peers that no longer report their metrics',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const alerts = await client.alerts()
     if (options.json) for (const alert of alerts) printJson(alertJson.write(alert))
     else if (alerts.length > 0) {

@@ -7,8 +7,8 @@ import { refused } from '../../../src/errors.ts'
 import { refusePasswords } from '../../../src/sites/passwords.ts'
 import { ruleWarnings } from '../../../src/sites/rule-warnings.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
-import { command } from '../../command.ts'
-import { type CommonOptions, clientSettings, connect } from '../../connection.ts'
+import { type CommonOptions, clientSettings } from '../../connection.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { onStopSignal } from '../../stop-signals.ts'
 import { readWhole } from '../add/local-file.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
@@ -20,7 +20,7 @@ import { newDomains, printSummary } from './summary.ts'
 /** Paths in the note about what is left out. */
 const namedMax = 5
 
-export const deployCommand = command({
+export const deployCommand = peerCommand({
   builder: parser =>
     withNameFlags(
       parser
@@ -35,12 +35,11 @@ export const deployCommand = command({
       .epilogue(
         'A deploy that fails changes nothing, and unchanged content adds no version. .well-known is always included; .git and .env files never are.'
       ),
-  async handler(options) {
+  async handler(options, client) {
     const label = labelOf(options.name)
     const settings = { ...settingsOf(options), message: versionMessageOf(options.message) }
     const site = await readSite(options.folder, options)
     await refusePasswords(site.files, readWhole)
-    await using client = connect(options)
     await using calls = openCalls(clientSettings(options))
     const upload = new SiteUpload({ client, calls, site, notes: await notesOn(site), isJson: options.json === true })
     if (!options.dryRun) return await runAndPrint(client, options, call => deploy(client, label, upload, { ...settings, ...call }))
@@ -50,7 +49,7 @@ export const deployCommand = command({
   }
 })
 
-export const setCommand = command({
+export const setCommand = peerCommand({
   command: 'set <name> <cid>',
   describe: 'Pin content, wait for its copies, and make it the current version of a name',
   builder: parser =>
@@ -62,11 +61,10 @@ export const setCommand = command({
     )
       .example('$0 name set books bafybei…', 'after another tool has uploaded the site')
       .epilogue('Unlike "deploy", this does not check _redirects and _headers.'),
-  async handler(options) {
+  async handler(options, client) {
     const label = labelOf(options.name)
     const target = typedTarget(options.cid)
     const settings = { ...settingsOf(options), message: versionMessageOf(options.message) }
-    await using client = connect(options)
     await runAndPrint(client, options, async call => {
       const before = await client.checkName(label, { ...settings, signal: call.signal })
       return switchName(client, { label, before }, target, { ...settings, ...call })

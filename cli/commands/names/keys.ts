@@ -4,10 +4,9 @@ import { lstat } from 'node:fs/promises'
 import { keyFileBytesMax } from '../../../src/api/names.ts'
 import { invalid, reasonOf, refused } from '../../../src/errors.ts'
 import { writeAtomically } from '../../../src/runtime/files.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { codeOf } from '../../files.ts'
 import { deliver, noteLine, printJson, printLine, shellWord } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { isStdout } from '../../state/export-target.ts'
 import { labelOf, nameArgument, settingsOf, wholeNumber, withNameFlags } from './settings.ts'
 import { printSummary } from './summary.ts'
@@ -21,7 +20,7 @@ const reasons = {
   ENAMETOOLONG: 'there is no such file'
 }
 
-export const importCommand = command({
+export const importCommand = peerCommand({
   command: 'import <name> <file>',
   describe: 'Move an existing IPNS name into the cluster',
   builder: parser =>
@@ -40,11 +39,10 @@ export const importCommand = command({
       .epilogue(
         'The name has no version until the next deploy or "name set". Remove the key from the old Kubo, or it may publish over your records.'
       ),
-  async handler(options) {
+  async handler(options, client) {
     const label = labelOf(options.name)
     const settings = { ...settingsOf(options), sequence: wholeNumber('--sequence', options.sequence) }
     const key = await readKey(options.file)
-    await using client = connect(options)
     if (process.stderr.isTTY) noteLine('looking for the last record of the name, for up to a minute')
     const name = await client.importName(label, key, settings)
     await printSummary(client, { name, title: `imported, at sequence number ${name.sequence}`, domains: name.domains }, options)
@@ -57,7 +55,7 @@ export const importCommand = command({
   }
 })
 
-export const exportCommand = command({
+export const exportCommand = peerCommand({
   command: 'export <name> [file]',
   describe: 'Write the private key of a name to a file, for "ipfs key import"',
   builder: parser =>
@@ -69,13 +67,12 @@ export const exportCommand = command({
         describe: 'A new file, which only you can read; - writes to a pipe [default: NAME.key]'
       })
       .epilogue('Anyone with the key can change the name. The cluster keeps publishing it until "name rm".'),
-  async handler(options) {
+  async handler(options, client) {
     const label = labelOf(options.name)
     const { file = `${label.replace(/[^\w.-]/g, '-')}.key` } = options
     const exists = refused(`${file} exists, and may be another key: name a new file`)
     if (isStdout(file) && process.stdout.isTTY) throw invalid('a key is not printed to a terminal: name a file, or use a pipe')
     if (!isStdout(file) && (await lstat(file).catch(() => undefined))) throw exists
-    await using client = connect(options)
     const key = (await client.exportName(label)).reveal()
     if (isStdout(file)) return await deliver(key, 'the key was not exported: name a file')
     await writeAtomically(file, key, { replace: false }).catch(error => {

@@ -17,18 +17,18 @@ import { counted } from '../../../src/text/counted.ts'
 import { parsePath } from '../../../src/text/ipfs-path.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { IpfsPath } from '../../../src/types.ts'
-import { command, group } from '../../command.ts'
+import { group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import { parseDurationOption, parseSize } from '../../option-values.ts'
 import { ago, formatUtc, noteLine, printJson, printLine, printLines, roughly, shellWord, sizeOrDash, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { setCommand } from './deploy.ts'
 import { exportCommand, importCommand } from './keys.ts'
 import { restoreCommand, undoLines, withDomains } from './restore.ts'
 import { domainsOf, labelOf, nameArgument, settingsOf, withNameFlags } from './settings.ts'
 import { newDomains, printSummary } from './summary.ts'
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls', 'list'],
   describe: 'List the names, with their current versions',
   builder: parser =>
@@ -36,9 +36,8 @@ const listCommand = command({
       .option('owner', { type: 'string', nargs: 1, describe: 'Only names under the prefix of this token; for administrators' })
       .option('removed', { type: 'boolean', default: false, describe: 'Also list removed names, whose keys are kept' })
       .option('long', { type: 'boolean', default: false, describe: 'Also show the CID, and the IPNS name or tracked source' }),
-  async handler({ owner, long, ...options }) {
+  async handler({ owner, long, ...options }, client) {
     if (owner !== undefined) requireTokenName(owner)
-    await using client = connect(options)
     const prefix = owner === undefined ? '' : (await client.token(owner)).prefix
     if (owner !== undefined && prefix === '') throw refused(`the token ${owner} has no prefix, so it owns no names: leave out --owner`)
     const names = (await Array.fromAsync(client.names({ withRemoved: options.removed }))).filter(({ label }) => label.startsWith(prefix))
@@ -50,23 +49,21 @@ const listCommand = command({
 
 const nameOrDomainArgument = { ...nameArgument, describe: 'Label of the name, or one of its domains' } as const
 
-const showCommand = command({
+const showCommand = peerCommand({
   command: 'show <name>',
   describe: 'Show a name with its addresses, settings and DNS records',
   builder: parser => parser.positional('name', nameOrDomainArgument),
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const name = await byLabelOrDomain(client, options.name)
     await printSummary(client, { name, title: stateOf(name), domains: name.domains, rows: settingRows(name) }, options)
   }
 })
 
-const historyCommand = command({
+const historyCommand = peerCommand({
   command: 'history <name>',
   describe: 'List the versions that a name keeps, the newest first',
   builder: parser => parser.positional('name', nameOrDomainArgument),
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const { label, versions, current } = await byLabelOrDomain(client, options.name)
     const rows = versions.map(({ number, state, createdAt, createdBy, cid, path, message }) => {
       const shown = state === 'pinned' ? (number === current ? 'current' : 'kept') : number === current ? `current, ${state}` : state
@@ -78,23 +75,22 @@ const historyCommand = command({
   }
 })
 
-const rollbackCommand = command({
+const rollbackCommand = peerCommand({
   command: 'rollback <name> [number]',
   describe: 'Serve another of the kept versions; later ones stay',
   builder: parser =>
     parser
       .positional('name', nameArgument)
       .positional('number', { type: 'string', describe: 'The version, from "name history" [default: the next lower number]' }),
-  async handler({ name: given, number, ...options }) {
+  async handler({ name: given, number, ...options }, client) {
     if (number !== undefined && !/^v?\d{1,15}$/.test(number))
       throw invalid(`"${number}" is not the number of a version: "flotilla name history" lists them`)
-    await using client = connect(options)
     const name = await client.rollBackName(labelOf(given), { to: number === undefined ? undefined : Number(number.replace('v', '')) })
     await printSummary(client, { name, title: stateOf(name), domains: [] }, options)
   }
 })
 
-const editCommand = command({
+const editCommand = peerCommand({
   command: 'edit <name>',
   describe: 'Add or remove domains, and change the settings of a name',
   builder: parser =>
@@ -103,7 +99,7 @@ const editCommand = command({
       .option('ttl', { type: 'string', describe: 'How long other IPFS nodes may cache the name, such as 5m' })
       .example('$0 name edit books --domain www.books.example --keep 10', 'one more domain, and a longer history')
       .epilogue('Only an administrator changes domains. With a lower --keep, the oldest versions go into the trash at once.'),
-  async handler(options) {
+  async handler(options, client) {
     const { ttl, removeDomain } = options
     const edit = {
       ...settingsOf(options),
@@ -111,7 +107,6 @@ const editCommand = command({
       ttlMs: ttl === undefined ? ttl : parseDurationOption(ttl)
     }
     if (Object.values(edit).every(value => value === undefined)) throw invalid('nothing to change: see flotilla name edit --help')
-    await using client = connect(options)
     const before = await existing(client, options.name)
     const name = await client.changeName(before.label, edit)
     await printSummary(client, { name, title: stateOf(name), domains: newDomains(name, before), rows: settingRows(name) }, options)
@@ -120,7 +115,7 @@ const editCommand = command({
   }
 })
 
-const removeCommand = command({
+const removeCommand = peerCommand({
   command: ['rm <name>', 'remove <name>'],
   describe: 'Stop serving a name, and move its versions into the trash',
   builder: parser =>
@@ -133,10 +128,9 @@ const removeCommand = command({
       })
       .option('yes', yesOption)
       .epilogue('Unless the key is deleted, "name restore" undoes this, and a later deploy under the same label has the same IPNS name.'),
-  async handler({ name: given, deleteKey: forgetsKey, yes, ...options }) {
+  async handler({ name: given, deleteKey: forgetsKey, yes, ...options }, client) {
     const label = labelOf(given)
     if (!yes && !canAsk()) throw invalid(`this takes ${label} offline: add --yes to do it`)
-    await using client = connect(options)
     if (!yes) await confirm(removalQuestion(forgetsKey ? await client.name(label) : await existing(client, label), { label, forgetsKey }))
     const name = await client.removeName(label, { forgetsKey })
     if (options.json) return printJson({ ...nameJson.write(name), key_kept: name.id !== null && !forgetsKey })
@@ -149,7 +143,7 @@ const removeCommand = command({
   }
 })
 
-const trackCommand = command({
+const trackCommand = peerCommand({
   command: 'track <source>',
   describe: 'Pin each new version of an external IPNS name or DNSLink',
   builder: parser =>
@@ -165,13 +159,12 @@ const trackCommand = command({
     )
       .example('$0 name track docs.ipfs.tech --max-bytes 2GB', 'a mirror of that site')
       .epilogue('The old version stays until the new one has its copies. "name rm" stops tracking.'),
-  async handler(options) {
+  async handler(options, client) {
     const source = sourceOf(options.source)
     const { root } = parsePath(source)
     const label = labelOf(options.name ?? (root.includes('.') ? root.toLowerCase() : `ipns-${root.slice(-8)}`))
     const bytesMax = options.maxBytes === undefined ? undefined : parseSize('--max-bytes', options.maxBytes)
     const settings = { ...settingsOf(options), bytesMax }
-    await using client = connect(options)
     const before = await client.name(label)
     const name = await client.trackName(label, source, settings)
     await printSummary(client, { name, title: stateOf(name), domains: newDomains(name, before) }, options)

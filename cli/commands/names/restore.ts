@@ -3,21 +3,19 @@
 import { currentVersion, type Name, nameRestorationJson, pathOfVersion } from '../../../src/api/names.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { Failed, incompleteExitCode, noteLine, printJson, printLine, shellWord } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { labelOf } from './settings.ts'
 
-export const restoreCommand = command({
+export const restoreCommand = peerCommand({
   command: 'restore <names..>',
   describe: 'Undo the removal of names, with their domains and versions',
   builder: parser =>
     parser
       .positional('names', { type: 'string', array: true, demandOption: true, describe: 'Labels, from "name ls --removed"' })
       .epilogue('It works for 30 days. The exit code is 3 if a name, a domain or a version did not come back.'),
-  async handler(options) {
+  async handler(options, client) {
     const labels = options.names.map(labelOf)
-    await using client = connect(options)
     let [whole, refused] = [0, 0]
     for (const label of labels) {
       try {

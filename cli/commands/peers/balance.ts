@@ -6,9 +6,7 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { BalancedPeer, BalanceStatus, Transfer } from '../../../src/types.ts'
-import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import {
   estimateTexts,
   Failed,
@@ -21,6 +19,7 @@ import {
   sizeOrDash,
   tableOf
 } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { describeBalance } from '../health/transfers.ts'
 
 const pollMs = 1_000
@@ -31,7 +30,7 @@ const failuresMax = 60
 /** A peer that stores this share of the bytes of the one with the most may already have most pins. */
 const mostBytesShare = 0.9
 
-export const balanceCommand = command({
+export const balanceCommand = peerCommand({
   command: 'balance',
   describe: 'Move copies from full peers to empty ones, until all disks are equally full',
   builder: parser =>
@@ -46,9 +45,8 @@ export const balanceCommand = command({
       })
       .option('stop', { type: 'boolean', default: false, describe: 'Stop the running balance; completed moves stay' })
       .example('$0 peers balance', 'after a peer with an empty disk has joined'),
-  async handler({ 'dry-run': isDryRun, yes, wait, 'include-older': includesOlder, stop, ...options }) {
+  async handler({ 'dry-run': isDryRun, yes, wait, 'include-older': includesOlder, stop, ...options }, client) {
     if (stop && isDryRun) throw invalid('--stop has no dry run: leave out one of the two')
-    await using client = connect(options)
     if (stop) await client.stopBalance()
     let status = await client.balance()
     if (status === null || (!stop && status.endedAt !== null)) {

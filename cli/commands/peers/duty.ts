@@ -2,11 +2,12 @@
 
 import { formatDuration } from '../../../src/text/codec.ts'
 import type { MachineDuty } from '../../../src/types.ts'
-import { type Command, command } from '../../command.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { type Command } from '../../command.ts'
+import { type CommonOptions } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { printJson, printLine } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
 interface DutyOptions extends CommonOptions {
   readonly peer: string
@@ -42,7 +43,7 @@ const duties: readonly { readonly name: string; readonly duty: MachineDuty; read
 ]
 
 export const dutyCommands: readonly Command[] = duties.map(({ name, duty, describe, confirmation }) =>
-  command<DutyOptions>({
+  peerCommand<DutyOptions>({
     command: `${name} <peer>`,
     describe,
     builder: parser => {
@@ -52,9 +53,8 @@ export const dutyCommands: readonly Command[] = duties.map(({ name, duty, descri
         .option('for', { type: 'string', demandOption: true, describe: 'Duration, such as 30m, 2h or 1d, or the time at which it ends' })
         .example('$0 peers maintenance --for 2h peer-b', 'before its machine is restarted')
     },
-    async handler({ peer, for: time, ...options }) {
+    async handler({ peer, for: time, ...options }, client) {
       const forMs = time === undefined ? undefined : parseValidity('--for', time)
-      await using client = connect(options)
       const id = await memberNamed(client, peer)
       await client.setDuty(id, duty, { forMs })
       if (options.json) printJson({ peer: id, duty })

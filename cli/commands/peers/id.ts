@@ -3,13 +3,11 @@
 import { peerInfoJson } from '../../../src/api/json/peers.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { PeerInfo } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { printJson, printLines } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
-export const idCommand = command({
-  async handler(options) {
-    await using client = connect(options)
+export const idCommand = peerCommand({
+  async handler(options, client) {
     const info = await client.id()
     if (options.json) printJson(peerInfoJson.write(info))
     else printLines(describePeer(info))

@@ -1,22 +1,20 @@
 /** `flotilla leave`: removes the answering peer from the cluster, like `peers rm`, and ends its process. */
 import { refused } from '../../../src/errors.ts'
 import type { PeerId } from '../../../src/types.ts'
-import { command } from '../../command.ts'
 import { environment, textIn, type Variables } from '../../config/environment.ts'
 import { folderVariable, peerFolder } from '../../config/file.ts'
-import { connect } from '../../connection.ts'
 import { identityOf } from '../../folder/peer-folder.ts'
 import { printJson, printLine } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
-export const leaveCommand = command({
+export const leaveCommand = peerCommand({
   builder: parser =>
     parser
       .option('force', { type: 'boolean', default: false, describe: 'Leave even if the majority or the only copy of a pin is lost' })
       .epilogue(
         'Its pins move to others. The folder keeps its data. If the daemon is started there again, it answers 503 and changes no pins.'
       ),
-  async handler({ host, json, force }) {
-    await using client = connect({ host })
+  async handler({ host, json, force }, client) {
     const { id } = await client.id()
     if (host === undefined) await refuseOtherPeer(id, environment())
     await client.leave({ force })

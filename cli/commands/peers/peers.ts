@@ -8,25 +8,24 @@ import { ClusterError, invalid } from '../../../src/errors.ts'
 import { isLoopback } from '../../../src/text/address.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import type { ListedInvitation, PeerId } from '../../../src/types.ts'
-import { command, group } from '../../command.ts'
+import { group } from '../../command.ts'
 import { configFileOf, loadConfig } from '../../config/file.ts'
 import { hasOnlyIpv6 } from '../../config/ipv6.ts'
-import { connect } from '../../connection.ts'
 import { localPeer } from '../../folder/installed-folder.ts'
 import { byName, memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { deliver, formatUtc, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { transferText } from '../health/transfers.ts'
 import { balanceCommand } from './balance.ts'
 import { dutyCommands } from './duty.ts'
 import { describePeer } from './id.ts'
 import { planCommand } from './plan.ts'
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls', 'list'],
   describe: 'List the members by name, with their addresses and tags',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     if (options.json) {
       for await (const info of client.peers()) printJson(peerInfoJson.write(info))
       return
@@ -43,7 +42,7 @@ const listCommand = command({
   }
 })
 
-const removeCommand = command({
+const removeCommand = peerCommand({
   command: ['rm <peer>', 'remove <peer>'],
   describe: 'Remove a peer from the cluster, running or not; its pins move to others',
   builder: parser =>
@@ -55,8 +54,7 @@ const removeCommand = command({
           'In a cluster that requires no invitations, only "flotilla secret replace" keeps its machine from joining under a new identity. ' +
           '--force reports the pins that are lost, but not content that only the trash holds.'
       ),
-  async handler({ peer, force, ...options }) {
-    await using client = connect(options)
+  async handler({ peer, force }, client) {
     const id = await memberNamed(client, peer)
     await client.removePeer(id, { force })
     if (force) await noteGivenUp(client, id)
@@ -78,7 +76,7 @@ async function noteGivenUp(client: FlotillaClient, peer: PeerId): Promise<void> 
   }
 }
 
-const addCommand = command({
+const addCommand = peerCommand({
   command: 'add',
   describe: 'Print an invitation for one new peer; run it on the machine of a member',
   builder: parser =>
@@ -94,7 +92,7 @@ const addCommand = command({
           'It contains the secret of the cluster, which is read from the folder of the member ' +
           '($FLOTILLA_PATH, else $IPFS_CLUSTER_PATH, else that of the service or ~/.flotilla).'
       ),
-  async handler({ for: time, peer, ...options }) {
+  async handler({ for: time, peer, ...options }, client) {
     const asked = {
       ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(peer !== undefined && { peer: parsePeerId(peer) })
@@ -108,7 +106,6 @@ const addCommand = command({
         `${file} does not exist: run this on a member of the cluster, with its folder in FLOTILLA_PATH, or with sudo if it is a service`
       )
     })
-    await using client = connect(options)
     const made = await client.invite(asked)
     const [info, { clusterId }] = [await client.id(), await client.overview()]
     const { secret } = config.cluster
@@ -122,11 +119,10 @@ const addCommand = command({
   }
 })
 
-const invitationsCommand = command({
+const invitationsCommand = peerCommand({
   command: 'invitations',
   describe: 'List invitations, the newest last',
-  async handler(options) {
-    await using client = connect(options)
+  async handler(options, client) {
     const invitations = await client.invitations()
     if (options.json) for (const invitation of invitations) printJson(invitationJson.write(invitation))
     else if (invitations.length === 0) noteLine('There are no invitations: "flotilla peers add" creates one.')
@@ -138,13 +134,12 @@ function rowOf({ id, state, expireAt, peer, usedBy }: ListedInvitation): readonl
   return [id, state, formatUtc(expireAt), peer ?? 'any peer', usedBy ?? '-']
 }
 
-const revokeCommand = command({
+const revokeCommand = peerCommand({
   command: 'revoke <id>',
   describe: 'Revoke an unused invitation',
   builder: parser =>
     parser.positional('id', { type: 'string', demandOption: true, describe: 'Id of the invitation, from "peers invitations"' }),
-  async handler({ id, ...options }) {
-    await using client = connect(options)
+  async handler({ id }, client) {
     await client.revokeInvitation(id)
   }
 })

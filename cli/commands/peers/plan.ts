@@ -8,12 +8,12 @@ import { plannedCopiesOf } from '../../../src/status/capacity.ts'
 import { joinNames } from '../../../src/status/format.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { Cid, PlannedPeer, StopPlan } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { type CommonOptions } from '../../connection.ts'
 import { memberNamed, membersNamed } from '../../members.ts'
 import { Failed, incompleteExitCode, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 
-export const planCommand = command({
+export const planCommand = peerCommand({
   command: 'plan',
   describe: 'Show how many pins and bytes are about to move to and from each peer, or whether peers may be stopped',
   builder: parser =>
@@ -27,8 +27,7 @@ export const planCommand = command({
       .conflicts('drain', 'stop')
       .example('$0 peers plan --drain peer-b', 'which peers would get its pins, and whether they fit')
       .example('$0 peers plan --stop peer-b peer-c', 'whether both machines may reboot now'),
-  async handler({ drain, stop, ...options }) {
-    await using client = connect(options)
+  async handler({ drain, stop, ...options }, client) {
     if (stop !== undefined) return await showStopPlan(client, stop, options)
     const drained = drain === undefined ? undefined : await memberNamed(client, drain)
     const peers = await client.plan({ drained })

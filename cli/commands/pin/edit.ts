@@ -7,15 +7,14 @@ import { listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { areValidFactors, expectedFactors } from '../../../src/policy.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { Cid } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { inputItems } from '../../input-items.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { allPins, editCopies } from './edit-copies.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 import { printAgreed, warnIfNotAllocated } from './wait.ts'
 
-export const pinEditCommand = command({
+export const pinEditCommand = peerCommand({
   command: 'edit [cid..]',
   describe: 'Change one request for a CID, or the number of copies of many pins',
   builder: parser =>
@@ -40,7 +39,7 @@ export const pinEditCommand = command({
       .epilogue(
         'Omitted options keep their values. --meta replaces all metadata of the request. For many pins, give --rmin and --rmax only.'
       ),
-  async handler({ cid: given = [], all, owner, customers, ...options }) {
+  async handler({ cid: given = [], all, owner, customers, ...options }, client) {
     const [first, second] = given
     if ((first === undefined) === !all) throw invalid('give either CIDs, - for a list on stdin, or --all')
     const wanted = { ...pinOptionsOf(options), ...(options.permanent && { expireAt: null }) }
@@ -48,7 +47,6 @@ export const pinEditCommand = command({
       const cid = typedCid(first)
       if (Object.keys(wanted).length === 0 && options.allocations === undefined)
         throw invalid('there is nothing to change: give --name, --meta, --rmin, --rmax, --allocations, --expire-in or --permanent')
-      await using client = connect(options)
       const request = options.request ?? (await onlyRequest(client, cid))
       const asked = { ...wanted, ...(await allocationsOf(client, options)) }
       const pin = await client.pin(cid, { ...asked, request })
@@ -63,7 +61,6 @@ export const pinEditCommand = command({
     if (!areValidFactors(replicationMin, replicationMax)) throw invalid(`--rmin and --rmax do not fit: expected ${expectedFactors}`)
     // An empty value mostly comes from an unset variable in a script.
     if (owner === '') throw invalid('--owner is empty: expected the name of a token with a prefix')
-    await using client = connect(options)
     await using input = all
       ? await allPins(client, owner)
       : await inputItems<SelectedPin>(given, { parseArgument: text => ({ cid: typedCid(text) }), parseList: listedInFile })

@@ -4,13 +4,12 @@ import { placementJson } from '../../../src/api/json/placement.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { PinPlacement } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
 import { Progress, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { noteUnpinnedHint } from './unpinned-hints.ts'
 
-export const pinExplainCommand = command({
+export const pinExplainCommand = peerCommand({
   command: 'explain <cids..>',
   describe: 'Explain why each peer holds a pin or not; for an unpinned CID, which peers would hold it',
   builder: parser =>
@@ -23,9 +22,8 @@ export const pinExplainCommand = command({
       })
       .option('network', { type: 'boolean', describe: 'Check whether other nodes can fetch it; the default for one CID without --json' })
       .example('$0 pin explain bafybei…', 'each peer with the reason'),
-  async handler({ cids, ...options }) {
+  async handler({ cids, ...options }, client) {
     await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
-    await using client = connect(options)
     const network = options.network ?? (cids.length === 1 && cids[0] !== '-' && !options.json)
     await forEachItem(input, {
       async call(cid) {

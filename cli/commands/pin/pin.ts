@@ -8,11 +8,11 @@ import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { hasRequests, requestedFactors, withoutReserved } from '../../../src/pin-requests.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
 import { type Pin, type PinFilter } from '../../../src/types.ts'
-import { command, group } from '../../command.ts'
-import { connect } from '../../connection.ts'
+import { group } from '../../command.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
 import { formatUtc, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { foundPins } from '../../pin-pages.ts'
 import { pinEditCommand } from './edit.ts'
 import { pinExplainCommand } from './explain.ts'
@@ -25,7 +25,7 @@ import { withUnpinnedHint } from './unpinned-hints.ts'
 import { pinUpdateCommand } from './update.ts'
 import { printAgreed, waitAndPrint, waitOption, warnIfNotAllocated } from './wait.ts'
 
-const addCommand = command({
+const addCommand = peerCommand({
   command: 'add <targets..>',
   describe: 'Pin CIDs, or the current content of paths',
   builder: parser =>
@@ -48,13 +48,12 @@ const addCommand = command({
       .example('$0 pin add --wait --rmin 2 --rmax 3 /ipns/docs.ipfs.tech', 'returns when there are two copies')
       .example('$0 pin add - < cids.txt', 'a list of CIDs; "state import" is faster, and also reads names')
       .example('$0 pin add --wait=all --meta owner=ann bafybei…', 'returns when all copies are complete'),
-  async handler(options) {
+  async handler(options, client) {
     const wanted = { ...pinOptionsOf(options), ...(options.mode && { mode: options.mode }) }
     await using input = await inputItems(options.targets, { parseArgument: typedTarget, parseList: bytes => targetsInFile(bytes) })
     if (options.wait && input.count > awaitedMax)
       throw invalid(`--wait takes at most ${awaitedMax} pins: leave it out, and see "flotilla status" for the progress`)
     if (input.isList) warnIfIndirect(input.count)
-    await using client = connect(options)
     const asked = { ...wanted, ...(await allocationsOf(client, options)) }
     const awaited: Pin[] = []
     try {
@@ -80,7 +79,7 @@ const addCommand = command({
 /** Most pins that `--wait` accepts, because they are kept in memory. */
 export const awaitedMax = 10_000
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls [cids..]', 'list [cids..]'],
   describe: 'List pins; "status" shows their copies',
   builder: parser =>
@@ -111,7 +110,7 @@ const listCommand = command({
       .conflicts('largest', ['order', 'limit'])
       .example('$0 pin ls --order newest --limit 10', 'the latest ten pins')
       .example('$0 pin ls --largest 10', 'the ten pins that take the most space'),
-  async handler({ largest, ...options }) {
+  async handler({ largest, ...options }, client) {
     const filter = filterOf(options)
     if (largest !== undefined && !(Number.isInteger(largest) && largest >= 1 && largest <= largestMax))
       throw invalid(`--largest takes a number of pins from 1 to ${largestMax}`)
@@ -119,7 +118,6 @@ const listCommand = command({
     await using input = await inputItems(options.cids ?? [], { parseArgument: typedCid, parseList: cidsInFile })
     if (input.count > 0 && filter.owner !== undefined)
       throw invalid('give either CIDs or --owner, not both: "flotilla pin requests" shows the owners of a CID')
-    await using client = connect(options)
     if (input.count > 0)
       return await forEachItem(input, {
         async call(cid) {

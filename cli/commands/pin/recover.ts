@@ -12,6 +12,7 @@ import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
 import { noteLine, Progress, printJson, printLine, printLines } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { describeStatus } from './status.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
@@ -95,7 +96,7 @@ class Checks {
   }
 }
 
-export const pinCancelCommand = command({
+export const pinCancelCommand = peerCommand({
   command: 'cancel <cids..>',
   describe: 'Stop fetching pins, but keep them in the pinset; "pin rm" unpins them',
   builder: parser =>
@@ -108,9 +109,8 @@ export const pinCancelCommand = command({
       })
       .option('local', { type: 'boolean', describe: 'Only on the contacted peer' })
       .example('$0 pin cancel bafybei…', '"pin recover" or "pin add" with the same CID starts it again'),
-  async handler({ cids, local, ...options }) {
+  async handler({ cids, local, ...options }, client) {
     await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
-    await using client = connect(options)
     const call = (cid: Cid) => withUnpinnedHint(client, client.cancel(cid, { local }), input)
     await forEachItem(input, { call, show: statusPrinter(options), json: options.json })
   }

@@ -11,11 +11,10 @@ import { counted } from '../../../src/text/counted.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath, Pin } from '../../../src/types.ts'
-import { command } from '../../command.ts'
 import { yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import { callsMax, forEachItem, inputItems } from '../../input-items.ts'
 import { formatUtc, noteLine, printJson, printLine, shellWord } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { requestsIn } from './requests.ts'
 import { manualPinHint, withUnpinnedHint } from './unpinned-hints.ts'
 
@@ -25,7 +24,7 @@ interface Removal {
   readonly matched?: readonly string[] | undefined
 }
 
-export const pinRemoveCommand = command({
+export const pinRemoveCommand = peerCommand({
   command: ['rm <targets..>', 'remove <targets..>'],
   describe: 'Remove your requests for CIDs; a pin goes with its last request',
   builder: parser =>
@@ -41,12 +40,11 @@ export const pinRemoveCommand = command({
       .example('$0 pin rm --owner alice bafybei…', 'the CID stays pinned if others want it')
       .example('$0 pin ls --name-prefix b/ --json | $0 pin rm -', 'removes only the listed requests')
       .epilogue('"flotilla trash restore" undoes a removal.'),
-  async handler({ owner, request, all: isAll, ...options }) {
+  async handler({ owner, request, all: isAll, ...options }, client) {
     // An empty value mostly comes from an unset variable in a script.
     if (owner === '' || request === '')
       throw invalid(`--${owner === '' ? 'owner' : 'request'} is empty: leave it out to remove your own request`)
     await using input = await inputItems<Removal>(options.targets, { parseArgument: removalOf, parseList: removalsInFile })
-    await using client = connect(options)
     const removed = new RemovedPins()
     try {
       await forEachItem(input, {

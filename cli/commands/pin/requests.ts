@@ -6,18 +6,16 @@ import { hasRequests, type Replication, requestId, requestsOf, storedForm } from
 import { counted } from '../../../src/text/counted.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
 import { formatUtc, printJson, printLines, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
-export const pinRequestsCommand = command({
+export const pinRequestsCommand = peerCommand({
   command: 'requests <cid>',
   describe: 'List who wants a CID, under which name and with how many copies',
   builder: parser => parser.positional('cid', { type: 'string', demandOption: true, describe: 'CID of the pin' }),
-  async handler(options) {
+  async handler(options, client) {
     const cid = typedCid(options.cid)
-    await using client = connect(options)
     const requests = await withUnpinnedHint(client, client.requests(cid))
     if (options.json) for (const request of requests) printJson(requestJson.write(request))
     else printLines(requestTable(requests))

@@ -25,10 +25,10 @@ import {
   type Status,
   shortageFilters
 } from '../../../src/types.ts'
-import { command } from '../../command.ts'
-import { type CommonOptions, connect } from '../../connection.ts'
+import { type CommonOptions } from '../../connection.ts'
 import { byName } from '../../members.ts'
 import { formatUtc, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { foundPins } from '../../pin-pages.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeGcPauses } from '../health/gc-pauses.ts'
@@ -40,7 +40,7 @@ import { fetchedText, isFetching } from './progress.ts'
 import { describeRequests } from './requests.ts'
 import { noteUnpinnedHint } from './unpinned-hints.ts'
 
-export const statusCommand = command({
+export const statusCommand = peerCommand({
   builder: parser =>
     parser
       .positional('cid', { type: 'string', describe: 'Show the status of this pin on each peer' })
@@ -66,12 +66,11 @@ export const statusCommand = command({
       .example('$0 status --json | jq .problems', 'problems, for a script')
       .example('$0 status --filter error', 'failed pins, with the peer and the reason')
       .example('$0 status bafybei…', 'one pin on each peer, with errors'),
-  async handler(options) {
+  async handler(options, client) {
     const cid = options.cid === undefined ? undefined : typedCid(options.cid)
     const filter = statusFilter(options.filter ?? '')
     if (options.filter !== undefined && filter === undefined)
       throw invalid('--filter is empty: expected a state such as error, or no --filter to show the whole cluster')
-    await using client = connect(options)
     for (;;) {
       await show(client, { ...options, cid, filter })
       if (!options.watch) return

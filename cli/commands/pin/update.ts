@@ -1,13 +1,12 @@
 /** `flotilla pin update FROM TO`: replaces a pin by a new version of its content. Kubo fetches only the blocks that differ. */
 
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
-import { command } from '../../command.ts'
-import { connect } from '../../connection.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { pinOptionsOf, withExpiry } from './options.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 import { printAgreed, waitAndPrint, waitOption } from './wait.ts'
 
-export const pinUpdateCommand = command({
+export const pinUpdateCommand = peerCommand({
   command: 'update <from> <to>',
   describe: 'Pin a new version of the content with the options of the old one; the old pin stays',
   builder: parser =>
@@ -19,11 +18,10 @@ export const pinUpdateCommand = command({
     )
       .option('wait', waitOption)
       .example('$0 pin update --wait bafyold… bafynew…', 'then "pin rm bafyold…" unpins the old version'),
-  async handler({ from, to, name, expireIn, wait, ...options }) {
+  async handler({ from, to, name, expireIn, wait, ...options }, client) {
     const pinUpdate = typedCid(from)
     const target = typedTarget(to)
     const asked = pinOptionsOf({ name, expireIn })
-    await using client = connect(options)
     const pin = await withUnpinnedHint(client, client.pin(target, { ...asked, pinUpdate }))
     if (wait) await waitAndPrint(client, pin, { waitFor: wait, json: options.json })
     else printAgreed(pin, options)

@@ -6,14 +6,14 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { counted } from '../../../src/text/counted.ts'
-import { command, group } from '../../command.ts'
+import { group } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import { formatUtc, noteLine, Progress, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { nothingSelected, restore } from './restore.ts'
 import { requireExplicit, type Selection, selectionOf, withExplicitFilters, withFilters } from './selection.ts'
 
-const listCommand = command({
+const listCommand = peerCommand({
   command: ['ls [cids..]', 'list [cids..]'],
   describe: 'List removed and expired pin requests, the latest first',
   builder: parser =>
@@ -24,16 +24,15 @@ const listCommand = command({
       .epilogue(
         'HELD is the time for which the Kubos still keep the content: see flotilla.unpin_delay. "denied": a deny rule has removed it.'
       ),
-  async handler({ limit, ...options }) {
+  async handler({ limit, ...options }, client) {
     if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) throw invalid('--limit takes a number of requests')
     await using selection = await selectionOf(options)
-    await using client = connect(options)
     const { requests } = await print(selected(client, selection, limit), options)
     if (requests === 0 && limit !== 0 && !options.json) noteLine(selection.isAll ? 'The trash is empty.' : 'Nothing in the trash matches.')
   }
 })
 
-const restoreCommand = command({
+const restoreCommand = peerCommand({
   command: 'restore [cids..]',
   describe: 'Restore removed requests, and report those whose content is gone',
   builder: parser =>
@@ -46,10 +45,9 @@ const restoreCommand = command({
       .example('$0 trash restore --by cleanup-job --since 1h', 'undoes what one token has removed')
       .example('$0 trash restore --owner alice --dry-run', 'shows what would come back for one customer')
       .epilogue('The exit code is 1 if nothing could be restored, and 3 if only a part was, or if content is gone.'),
-  async handler(options) {
+  async handler(options, client) {
     await using selection = await selectionOf(options)
     requireExplicit(selection, options)
-    await using client = connect(options)
     if (!options.dryRun) return await restore(client, selection, options)
     const { requests, expired } = await print(selected(client, selection), options)
     const leftOut = expired > 0 && !options.expired ? `; ${expired} expired, and would be restored only with --expired` : ''
@@ -57,19 +55,18 @@ const restoreCommand = command({
   }
 })
 
-const emptyCommand = command({
+const emptyCommand = peerCommand({
   command: 'empty [cids..]',
   describe: 'Purge requests permanently, and let the Kubos delete their content',
   builder: parser =>
     withExplicitFilters(parser)
       .option('yes', yesOption)
       .example('$0 trash empty --until 7d', 'purges what was removed more than a week ago'),
-  async handler(options) {
+  async handler(options, client) {
     await using selection = await selectionOf(options)
     requireExplicit(selection, options)
     if (!options.yes && !options.dryRun && !canAsk(selection))
       throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it selects')
-    await using client = connect(options)
     if (options.dryRun) return noteLine(`This would purge ${describeTotals(await print(selected(client, selection), options))}.`)
     const until = options.yes ? undefined : await confirmedUntil(client, selection)
     using progress = new Progress()
