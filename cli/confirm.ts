@@ -32,7 +32,7 @@ export function canAsk({ isList }: Input = {}): boolean {
   }
 }
 
-/** Only if {@link canAsk}. @throws ClusterError `refused` unless the answer is yes */
+/** Call this only if {@link canAsk}. @throws ClusterError `refused` unless the answer is yes */
 export async function confirm(question: string, { isList }: Input = {}): Promise<void> {
   const input = isList ? new ReadStream(openSync(controllingTerminal, 'r')) : process.stdin
   clearProgress()

@@ -9,7 +9,7 @@ import { noteLine, printJson } from './output.ts'
 import { type StoredInput, spooledInput } from './stored-input.ts'
 
 export interface InputItems<Item> extends AsyncDisposable {
-  /** At least 1, unless there are no arguments. */
+  /** The count is at least 1, unless there are no arguments. */
   readonly count: number
   readonly isList: boolean
   /** Can be read more than once. */

@@ -405,7 +405,7 @@ export function withChosenPeers(metadata: Metadata, chosen: readonly PeerId[]): 
   return rest
 }
 
-/** Of all metadata of a pin, only that mark. */
+/** Returns only that mark of all metadata of a pin. */
 export function placedMarkOf({ metadata }: Pick<Pin, 'metadata'>): Metadata {
   const mark = metadata[placedKey]
   return mark === undefined ? {} : { [placedKey]: mark }

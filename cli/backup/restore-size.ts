@@ -16,7 +16,7 @@ import { mark, type Usage } from './repository/survey.ts'
 
 export interface RestoreSize {
   readonly pins: number
-  /** Of one copy, with shared blocks counted once, and without expired pins. The Kubos may have some of them. */
+  /** One copy has this many blocks. Shared blocks count once, and expired pins do not count. The Kubos may have some of them. */
   readonly blocks: number
   readonly bytes: number
   /** In all Kubos that take content. `null` if one does not know yet. */

@@ -7,7 +7,7 @@ import { record } from '../../src/api/json/values.ts'
 import { invalid, tryParse } from '../../src/errors.ts'
 import type { Secret } from '../../src/secret.ts'
 
-/** By IPNS name. */
+/** Each private key is kept under its IPNS name. */
 export type Keys = Readonly<Record<string, Secret<Uint8Array>>>
 
 const version = 1

@@ -52,7 +52,7 @@ interface Job {
   readonly root: Pin
   readonly cid: Cid
   readonly mode: Pin['mode']
-  /** Of its holders, as last seen. Empty while the cluster does not have the pin. */
+  /** These are the statuses of its holders, as last seen. There are none while the cluster does not have the pin. */
   copies: ReadonlyMap<PeerId, PeerStatus>
   /** The most blocks that each holder has counted. Kubo counts from 0 in each attempt, which is no progress. */
   readonly nodes: Map<PeerId, number>

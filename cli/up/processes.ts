@@ -18,7 +18,7 @@ interface ChildOptions {
 export interface UnexpectedExit {
   readonly name: string
   readonly folder: string
-  /** For example `by signal SIGKILL` or `with exit code 1`. */
+  /** This says how it ended, for example `by signal SIGKILL` or `with exit code 1`. */
   readonly how: string
   readonly lastLines: string
 }

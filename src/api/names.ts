@@ -24,7 +24,7 @@ export interface Name {
   readonly label: string
   /** The IPNS name, in base 36. `null` for a tracked name, which has no key. */
   readonly id: string | null
-  /** In lower case and Punycode, without a trailing dot. */
+  /** The domains are in lower case and Punycode, without a trailing dot. */
   readonly domains: readonly string[]
   /** Versions that stay pinned, the current one included. */
   readonly keep: number
@@ -36,7 +36,7 @@ export interface Name {
   readonly sequence: number | null
   /** When the signed record expires. `null` if there is none. */
   readonly validUntil: number | null
-  /** Of its records. `null`: the default. */
+  /** This is the TTL of its records. `null` means the default. */
   readonly ttlMs: number | null
   /** Copies of each new version; 0: the default of the cluster. */
   readonly replicationMin: number

@@ -48,7 +48,7 @@ export interface WorkerTotals {
   elapsedMs: number
 }
 
-/** By the names of the workers, since this process started. Many owners spawn workers, and the metrics need them all. */
+/** These are the totals since this process started, by the names of the workers. Many owners spawn workers, and the metrics need them all. */
 export const workerTotals = new Map<string, WorkerTotals>()
 
 export function totalsOf({ name }: Pick<Worker, 'name'>): WorkerTotals {

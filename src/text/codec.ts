@@ -274,7 +274,7 @@ export function parseDuration(text: string): number {
   return durationIn(unitsMs, text)
 }
 
-/** Only what Kubo accepts: `1h30m`, `200ms`, `0`. @throws ClusterError `invalid` @see https://pkg.go.dev/time#ParseDuration */
+/** Reads only what Kubo accepts: `1h30m`, `200ms`, `0`. @throws ClusterError `invalid` @see https://pkg.go.dev/time#ParseDuration */
 export function parseGoDuration(text: string): number {
   return durationIn(goUnitsMs, text)
 }

@@ -30,7 +30,7 @@ export interface Catalog {
   /** Runs of create that have no manifest: running, interrupted, or half removed. */
   readonly unfinished: readonly Unfinished[]
   readonly packs: ReadonlyMap<string, Pack>
-  /** By id. */
+  /** The records are kept by their ids. */
   readonly records: ReadonlyMap<string, BackupRecord>
   readonly losses: readonly string[]
 }
@@ -52,11 +52,11 @@ export interface Snapshot extends Omit<Manifest, 'time'> {
   readonly hadAllContent: boolean
   /** `undefined` if it is unverified. */
   readonly verdict: Verdict | undefined
-  /** Those that apply to it, the oldest first. Its state and its verdict are about what they have left. */
+  /** These erasures apply to the snapshot, the oldest first. Its state and its verdict are about what they have left. */
   readonly erasures: readonly Erasure[]
   /** Its pins of which all or a part was erased. */
   readonly erasedPins: number
-  /** In its folder. */
+  /** These files are in the folder of the snapshot. */
   readonly files: readonly ListedFile[]
 }
 

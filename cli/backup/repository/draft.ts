@@ -52,7 +52,7 @@ export class SnapshotDraft {
     look: wanted => this.look(wanted.map(({ cid }) => cid)),
     put: block => this.put(block, block.links)
   }
-  /** On older snapshots, by id. They are recorded with the commit. */
+  /** The commit records these verdicts on older snapshots, which are kept by id. */
   readonly verdicts = new Map<string, Verdict>()
   readonly #parts: Parts
   readonly #settings: Settings

@@ -23,7 +23,7 @@ import type { Copy, StoredBlocks } from './stored-blocks.ts'
 
 /** What the surveyed snapshots use of one pack. Of several copies of a block they use the best. */
 export interface Usage {
-  /** Of the sections of sound copies. */
+  /** This counts the sections of the sound copies. */
   bytes: number
   /** It has the only trace of a block that is needed and damaged. */
   hasDamagedBlock: boolean
@@ -39,7 +39,7 @@ const [judged, broken] = [8, 16]
 const sortedMax = 16_384
 /** Blocks whose links are in memory at once. */
 const lookupsMax = 256
-/** Of the damaged blocks of one pin. */
+/** At most this many damaged blocks of one pin are named. */
 const namedBlocksMax = 10
 
 interface Frame {
@@ -50,7 +50,7 @@ interface Frame {
 }
 
 export class Survey {
-  /** By pack. */
+  /** The key is the name of a pack. */
   readonly usage = new Map<string, Usage>()
   /** That are in use. */
   blocks = 0

@@ -67,7 +67,7 @@ export function parseShare(text: string): (pack: string) => boolean {
   return pack => numberOf(`${salt}${pack}`) < (percent / 100) * 2 ** 32
 }
 
-/** Of blocks, and of pins. */
+/** At most this many blocks, and this many pins, are listed. */
 const linesMax = 100
 
 class Findings {

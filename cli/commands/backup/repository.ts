@@ -29,9 +29,9 @@ export interface Session extends AsyncDisposable {
   readonly repository: Repository
 }
 
-/** Between two changes of the progress line. */
+/** The progress line changes at most this often. */
 const progressMs = 100
-/** Between two lines in a log, which has no progress line. */
+/** A log has no progress line, and gets an ordinary line this often. */
 const loggedProgressMs = 300_000
 
 export async function openRepository(

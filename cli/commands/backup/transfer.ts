@@ -26,7 +26,7 @@ function parsePrefix(text: string): string {
   return text
 }
 
-/** Of the pins in the JSON document. */
+/** The JSON document lists at most this many pins. */
 const listedMax = 1_000
 
 /** Names each pin on stderr at once, and keeps the first ones for `--json`. */

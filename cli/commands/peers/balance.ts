@@ -23,7 +23,7 @@ import { peerCommand } from '../../peer-command.ts'
 import { describeBalance } from '../health/transfers.ts'
 
 const pollMs = 1_000
-/** Between two lines of progress in a log. */
+/** A log gets a line of progress this often. */
 const loggedProgressMs = 300_000
 /** Calls in a row that may fail, as while the peer restarts. */
 const failuresMax = 60

@@ -16,7 +16,7 @@ import { peerCommand } from '../../peer-command.ts'
 import { describeStatus } from './status.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
-/** Between two lines of progress in a log, which has no progress line. */
+/** A log has no progress line, and gets an ordinary line this often. */
 const loggedProgressMs = 30_000
 const shownMax = 100_000
 

@@ -16,7 +16,7 @@ export interface AddSettings {
 /** A node that is stored. */
 export interface Added {
   readonly cid: CID
-  /** With all blocks below. */
+  /** This size includes all blocks below the node. */
   readonly cumulativeSize: number
 }
 

@@ -153,7 +153,7 @@ async function* showNode({ blocks }: NodeParts, call: Call): AsyncGenerator {
   yield { Data: Data && { '/': { bytes } }, Links: Links.map(({ Hash, Name, Tsize }) => ({ Hash: { '/': String(Hash) }, Name, Tsize })) }
 }
 
-/** Only as the block index and `pin ls` at the IPFS proxy ask for it. The order is not that of Kubo. */
+/** Serves `refs` only as the block index and `pin ls` at the IPFS proxy ask for it. The order is not that of Kubo. */
 async function* listBlocks({ blocks }: NodeParts, call: Call): AsyncGenerator {
   if (!call.flag('recursive', false) || !call.flag('unique', false)) throw unsupported('"ipfs refs" without --recursive and --unique')
   if (call.flag('edges', false)) return yield* listEdges(blocks, call)
@@ -183,7 +183,7 @@ async function* listEdges(blocks: NodeParts['blocks'], call: Call): AsyncGenerat
   }
 }
 
-/** Those of the query, and the lines of the form. */
+/** Returns the arguments of the query, and the lines of the form. */
 async function allArguments({ args, request }: Call): Promise<readonly string[]> {
   let lines = ''
   if (request.headers['content-type']?.startsWith('multipart/'))

@@ -13,7 +13,7 @@ export interface Entry {
   readonly isFolder: boolean
   /** Bytes of the content. 0 for a folder. */
   readonly size: number
-  /** With all blocks below. */
+  /** This size includes all blocks below the entry. */
   readonly cumulativeSize: number
   /** The parts of a file, or the entries of a folder. */
   readonly links: readonly PBLink[]

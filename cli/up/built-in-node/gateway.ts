@@ -8,7 +8,7 @@ import type { NodeBlocks } from './blocks.ts'
 import { childOf, type Entry, entryOf, fileContentOf, resolve } from './files.ts'
 import { unsupported } from './rpc-error.ts'
 
-/** Those that browsers insist on, or do not find out by themselves. */
+/** Browsers insist on these content types, or do not find them out by themselves. */
 const extensionsByType = {
   'application/json': 'json map',
   'application/manifest+json': 'webmanifest',

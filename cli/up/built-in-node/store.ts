@@ -46,7 +46,7 @@ export class Store {
     return store
   }
 
-  /** By CID as text. */
+  /** The key is the text of the CID. */
   get pins(): ReadonlyMap<string, NodePin> {
     return this.#pins
   }

@@ -90,7 +90,7 @@ async function moveOne(layout: PeerLayout, { say, signal }: MigrationOptions): P
   return isComplete
 }
 
-/** Not by kubo-rpc-client, which drops the names "null" and "undefined". A peer recognises its own pins by their names. */
+/** This does not use kubo-rpc-client, which drops the names "null" and "undefined". A peer recognises its own pins by their names. */
 async function addPin(rpc: number, { cid, mode, name }: NodePin & { readonly cid: string }, { signal }: Abortable): Promise<void> {
   const query = new URLSearchParams({ arg: cid, recursive: String(mode === 'recursive'), ...(name && { name }) })
   const request = { method: 'POST', path: `/api/v0/pin/add?${query}`, signal: signal ?? null } as const

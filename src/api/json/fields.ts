@@ -75,7 +75,7 @@ export function object<T, Extra extends string = never>(fields: Table<T, Extra>)
   }
 }
 
-/** Only the schema of an object, for one that is read and written by hand. */
+/** Gives only the schema of an object that is read and written by hand. */
 export function describedObject(rows: readonly Row[]): Described {
   return { rows, schema: tools => tools.object(rows) }
 }
