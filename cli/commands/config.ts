@@ -4,7 +4,7 @@ import { invalid } from '../../src/errors.ts'
 import { isNameOfKey, unknownKey } from '../../src/policy.ts'
 import { group } from '../command.ts'
 import { variableOf } from '../config/rows.ts'
-import { type CommonOptions } from '../connection.ts'
+import type { CommonOptions } from '../connection.ts'
 import { noteLine, printJson, printLine, printLines, tableOf } from '../output.ts'
 import { peerCommand } from '../peer-command.ts'
 

@@ -22,7 +22,7 @@ import { counted } from '../../src/text/counted.ts'
 import { formatTime } from '../../src/text/time.ts'
 import { group } from '../command.ts'
 import { canAsk, confirm, yesOption } from '../confirm.ts'
-import { type CommonOptions } from '../connection.ts'
+import type { CommonOptions } from '../connection.ts'
 import { parseSize, parseValidity } from '../option-values.ts'
 import {
   ago,

@@ -73,7 +73,7 @@ export function orWord<T extends boolean | number, const Word extends string>(ki
 interface Range {
   readonly least?: number
   /** A range with an upper limit must have a lower one too. */
-readonly most?: number
+  readonly most?: number
 }
 
 export function integer(range: Range = {}): Kind<number> {
@@ -350,7 +350,7 @@ function list<T extends string>(
 }
 
 function numeric(noun: string, isOfKind: (value: number) => boolean, { least = -Infinity, most = Infinity }: Range): Kind<number> {
-const range = most < Infinity ? ` from ${least} to ${most}` : least > -Infinity ? `, ${least} or more` : ''
+  const range = most < Infinity ? ` from ${least} to ${most}` : least > -Infinity ? `, ${least} or more` : ''
   const fits = (value: number): boolean => isOfKind(value) && value >= least && value <= most
   return {
     expected: `${noun}${range}`,

@@ -6,7 +6,7 @@
 import { constants } from 'node:fs'
 import { open, readlink, realpath, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
-import { ClusterError, invalid, messageOf, refused } from '../../src/errors.ts'
+import { type ClusterError, invalid, messageOf, refused } from '../../src/errors.ts'
 import { writeAtomically } from '../../src/runtime/files.ts'
 
 /** Writes all `bytes`. */

@@ -3,7 +3,7 @@
 import { emptyCid } from '../../src/blocks/cids.ts'
 import { ClusterError, invalid, messageOf, peerUnreachable, tryParse } from '../../src/errors.ts'
 import { backoffAfter } from '../../src/runtime/backoff.ts'
-import { type Clock } from '../../src/runtime/clock.ts'
+import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import { authorizationOf } from '../../src/secret.ts'

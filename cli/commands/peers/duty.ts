@@ -2,8 +2,8 @@
 
 import { formatDuration } from '../../../src/text/codec.ts'
 import type { MachineDuty } from '../../../src/types.ts'
-import { type Command } from '../../command.ts'
-import { type CommonOptions } from '../../connection.ts'
+import type { Command } from '../../command.ts'
+import type { CommonOptions } from '../../connection.ts'
 import { memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { printJson, printLine } from '../../output.ts'

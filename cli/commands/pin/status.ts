@@ -25,7 +25,7 @@ import {
   type Status,
   shortageFilters
 } from '../../../src/types.ts'
-import { type CommonOptions } from '../../connection.ts'
+import type { CommonOptions } from '../../connection.ts'
 import { byName } from '../../members.ts'
 import { formatUtc, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'

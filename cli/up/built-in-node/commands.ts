@@ -149,7 +149,7 @@ async function* showNode({ blocks }: NodeParts, call: Call): AsyncGenerator {
   const block = await blocks.read(cid, call.reading)
   if (cid.code !== dagPbCode) throw unsupported('"ipfs dag get" of this codec')
   const { Data, Links } = decode(block)
-  const bytes = Data && Data.toBase64({ omitPadding: true })
+  const bytes = Data?.toBase64({ omitPadding: true })
   yield { Data: Data && { '/': { bytes } }, Links: Links.map(({ Hash, Name, Tsize }) => ({ Hash: { '/': String(Hash) }, Name, Tsize })) }
 }
 
