@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline, type Readable } from 'node:stream'
 import { constants, createGunzip, createGzip } from 'node:zlib'
-import { ClusterError, invalid, messageOf } from '../src/errors.ts'
+import { invalid, messageOf, refused } from '../src/errors.ts'
 import { diskFaultOf } from '../src/runtime/disk-fault.ts'
-import { ProgressLine, sizeOrDash } from './output.ts'
+import { Progress, sizeOrDash } from './output.ts'
 
 const chunkBytes = 64 << 10
 
@@ -39,7 +39,7 @@ export async function inputFile(file: string): Promise<StoredInput> {
 export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<StoredInput> {
   await using opened = new AsyncDisposableStack()
   const handle = opened.use(await unnamedFile())
-  using line = new ProgressLine()
+  using line = new Progress()
   let received = 0
   const counting = async function* () {
     for await (const chunk of bytes) {
@@ -53,7 +53,7 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
   } catch (error) {
     if (diskFaultOf(error) !== 'full') throw error
     const way = 'set TMPDIR to a folder with more free space'
-    throw new ClusterError({ code: 'refused' }, `the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, {
+    throw refused(`the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, {
       cause: error
     })
   }
@@ -65,7 +65,6 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
     isClosed = true
     await Promise.allSettled(reading)
   })
-  const owned = opened.move()
   const read = () => {
     let position = 0
     const packed = async function* () {
@@ -80,13 +79,13 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
     }
     return { chunks: pipeline(packed(), createGunzip(), () => {}), bytesRead: () => position }
   }
-  return { bytes: size, read, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+  return Object.assign(opened.move(), { bytes: size, read })
 }
 
 async function unnamedFile(): Promise<FileHandle> {
   const path = join(tmpdir(), `flotilla-input-${randomBytes(8).toString('hex')}`)
   const handle = await open(path, 'wx+', 0o600).catch(error => {
-    throw new ClusterError({ code: 'refused' }, `the input cannot be stored in ${tmpdir()}: ${messageOf(error)}`, { cause: error })
+    throw refused(`the input cannot be stored in ${tmpdir()}: ${messageOf(error)}`, error)
   })
   await rm(path)
   return handle

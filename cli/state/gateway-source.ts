@@ -11,7 +11,7 @@ import type { Block, BlockSource, MissingBlock, WantedBlock } from '../../src/bl
 import { flawOf } from '../../src/blocks/verify.ts'
 import { isFault, messageOf } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import { Wakeup } from '../../src/runtime/worker.ts'
+import { merged } from '../../src/runtime/merged.ts'
 import type { Cid } from '../../src/types.ts'
 import type { GatewayAnswer, GatewayClient } from './gateway-client.ts'
 import { statusText } from './retries.ts'
@@ -45,7 +45,8 @@ export class GatewaySource implements BlockSource {
     }
     let isComplete = false
     try {
-      yield* merged(Array.from({ length: requestsMax }, worker))
+      // Requests that are left early end by their signal.
+      yield* merged(Array.from({ length: requestsMax }), worker, { awaitsEnd: false })
       isComplete = true
     } finally {
       // The walk has cut it off, because the cluster has most of these DAGs: they are versions of earlier ones.
@@ -94,7 +95,7 @@ export class GatewaySource implements BlockSource {
         const { statusCode: status } = answer
         if (status >= 500) throw new Error(`it answers ${statusText(status)}`)
         if (status >= 300 && status !== 416) return missing(status === 401 ? 'unreachable' : 'absent', `it answers ${statusText(status)}`)
-        const body = await resumedBody(answer, bytes)
+        const body = await bodyOf(answer, bytes)
         const flaw = flawOf({ cid, bytes: body.bytes })
         if (flaw === undefined) return { cid, bytes: body.bytes }
         if (flaw.kind === 'unsupported') return flaw
@@ -121,8 +122,16 @@ export class GatewaySource implements BlockSource {
   }
 }
 
-/** `start` and the bytes of the answer. They are whole if the answer says so, or if no block is longer. */
-async function bodyOf({ chunks, headers, statusCode }: GatewayAnswer, start: Uint8Array): Promise<{ bytes: Uint8Array; isWhole: boolean }> {
+/**
+ * Returns the block as far as it has arrived. It is whole if the answer says so, or if no block is longer.
+ * @param before its start, after which the request has asked for the rest
+ */
+async function bodyOf(
+  { chunks, headers, statusCode }: GatewayAnswer,
+  before: Uint8Array
+): Promise<{ bytes: Uint8Array; isWhole: boolean }> {
+  if (statusCode === 416) return { bytes: before, isWhole: true }
+  const start = statusCode === 206 ? before : Buffer.of()
   const total = Number(statusCode === 206 ? /\/(\d+)$/.exec(String(headers['content-range']))?.[1] : headers['content-length'])
   const parts = [start]
   let { length } = start
@@ -135,42 +144,6 @@ async function bodyOf({ chunks, headers, statusCode }: GatewayAnswer, start: Uin
     if (isFault(error, 'timeout')) throw error
   }
   return { bytes: Buffer.concat(parts), isWhole: length >= total || length > sectionBytesMax }
-}
-
-/** The items of several streams, as they come. A stream that is left early ends by its signal. */
-async function* merged<T>(streams: readonly AsyncGenerator<T, void, undefined>[]): AsyncGenerator<T, void, undefined> {
-  const ready: { readonly stream: AsyncGenerator<T, void, undefined>; readonly next: Promise<IteratorResult<T, void>> }[] = []
-  const wakeup = new Wakeup()
-  const pull = (stream: AsyncGenerator<T, void, undefined>) => {
-    const next = stream.next()
-    const settle = () => {
-      ready.push({ stream, next })
-      wakeup.wake()
-    }
-    next.then(settle, settle)
-  }
-  streams.forEach(pull)
-  try {
-    for (let open = streams.length; open > 0;) {
-      if (ready.length === 0) await wakeup.reset()
-      for (const { stream, next } of ready.splice(0)) {
-        const { done, value } = await next
-        if (done) open--
-        else {
-          yield value
-          pull(stream)
-        }
-      }
-    }
-  } finally {
-    for (const stream of streams) stream.return().catch(() => {})
-  }
-}
-
-/** The block as far as it has arrived. @param before its start, after which the request has asked for the rest */
-async function resumedBody(answer: GatewayAnswer, before: Uint8Array): ReturnType<typeof bodyOf> {
-  if (answer.statusCode === 416) return { bytes: before, isWhole: true }
-  return bodyOf(answer, answer.statusCode === 206 ? before : Buffer.of())
 }
 
 /** Whether the gateway has sent a page instead of the block. A raw block may be HTML itself. */

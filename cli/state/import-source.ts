@@ -1,12 +1,8 @@
-/**
- * The source of an import: a file, a pipe, or a list from the network. It is read twice: first to check it, so that a mistake in the last
- * line is found before any pin is agreed.
- */
-import { ClusterError } from '../../src/errors.ts'
+import { reworded } from '../../src/errors.ts'
 import { type PinFileNotes, pinsInFile } from '../../src/pin-files/pin-files.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Cid, Pin } from '../../src/types.ts'
-import { ProgressLine } from '../output.ts'
+import { Progress } from '../output.ts'
 import { inputFile, type StoredInput, spooledInput } from '../stored-input.ts'
 
 /** Results of the first reading. */
@@ -36,18 +32,16 @@ export async function importSource(given: { readonly name: string; readonly byte
   const notes = await readThrough(stored, given.name)
   const { chunks, bytesRead } = stored.read()
   opened.defer(() => void chunks.destroy())
-  const owned = opened.move()
-  return {
+  return Object.assign(opened.move(), {
     notes,
     pins: pinsInFile(chunks, freshNotes()),
     bytes: notes.isExport ? chunks : null,
-    share: () => Math.min(1, bytesRead() / Math.max(1, stored.bytes)),
-    [Symbol.asyncDispose]: () => owned.disposeAsync()
-  }
+    share: () => Math.min(1, bytesRead() / Math.max(1, stored.bytes))
+  })
 }
 
 async function readThrough(stored: StoredInput, name: string): Promise<SourceNotes> {
-  using line = new ProgressLine()
+  using line = new Progress()
   const notes = freshNotes()
   const expiredFirst: Cid[] = []
   const expiringFirst: Cid[] = []
@@ -60,8 +54,7 @@ async function readThrough(stored: StoredInput, name: string): Promise<SourceNot
       if (++pins % 10_000 === 0) line.show(`${Math.floor((100 * bytesRead()) / stored.bytes)}%, ${counted(pins, 'pin')} read`)
     }
   } catch (error) {
-    if (!(error instanceof ClusterError)) throw error
-    throw new ClusterError(error.fault, `${name}: ${error.message}; nothing was imported`, { cause: error })
+    throw reworded(error, message => `${name}: ${message}; nothing was imported`)
   }
   return { ...notes, pins, expired, expiredFirst, expiring, expiringFirst }
 }

@@ -3,13 +3,14 @@
  * learns their addresses.
  */
 
+import { Readable } from 'node:stream'
 import { missingBlockJson } from '../../src/api/json/blocks.ts'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { peerUnreachable, reworded } from '../../src/errors.ts'
 import { systemClock } from '../../src/runtime/clock.ts'
 import { counted } from '../../src/text/counted.ts'
-import type { ImportOptions, Pin } from '../../src/types.ts'
-import { Failed, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, sizeOrDash } from '../output.ts'
+import type { ImportOptions } from '../../src/types.ts'
+import { Failed, incompleteExitCode, noteLine, Progress, printJson, printLine, sizeOrDash } from '../output.ts'
 import { type Filled, fillCluster } from './fill.ts'
 import { GatewayClient } from './gateway-client.ts'
 import { GatewaySource } from './gateway-source.ts'
@@ -21,15 +22,10 @@ const shownMs = 250
 
 export class Rescue implements AsyncDisposable {
   readonly #gateways: readonly GatewayClient[]
-  readonly #line = new ProgressLine()
 
   /** @throws ClusterError `invalid` */
   constructor(addresses: readonly string[], { timeoutMs }: { readonly timeoutMs: number }) {
-    const onNote = (text: string) => {
-      this.#line.clear()
-      noteLine(text)
-    }
-    this.#gateways = addresses.map(address => new GatewayClient(address, { timeoutMs, onNote }))
+    this.#gateways = addresses.map(address => new GatewayClient(address, { timeoutMs, onNote: noteLine }))
   }
 
   /** A mistyped address must not end in a list of all pins. @throws ClusterError `peer_unreachable` if no gateway answers */
@@ -37,7 +33,7 @@ export class Rescue implements AsyncDisposable {
     const reasons = await Promise.all(this.#gateways.map(gateway => gateway.probe()))
     if (reasons.every(reason => reason !== undefined)) {
       const all = this.#gateways.map(({ name }, at) => `${name} cannot be used: ${reasons[at]}`)
-      throw new ClusterError({ code: 'peer_unreachable', peer: null }, `${all.join('; ')}; nothing was imported`)
+      throw peerUnreachable(`${all.join('; ')}; nothing was imported`)
     }
     for (const [at, reason] of reasons.entries()) if (reason !== undefined) this.#gateways[at]?.giveUp(reason)
   }
@@ -53,16 +49,15 @@ export class Rescue implements AsyncDisposable {
       sources: this.#gateways.map(gateway => new GatewaySource(gateway)),
       // It is an import all the same, and the Kubos may find the rest in the network.
       pinsIncomplete: true,
-      pin: batch => Array.fromAsync(client.importPins(streamOf(batch), { ...options, isFilling: true })),
+      pin: batch => Array.fromAsync(client.importPins(Readable.from(batch), { ...options, isFilling: true })),
       onBlock({ bytes }) {
         tally.blocks++
         tally.bytes += bytes.length
       }
     })
     try {
-      using _timer = process.stderr.isTTY
-        ? systemClock.every(shownMs, () => this.#line.show(progress()))
-        : systemClock.every(loggedMs, () => noteLine(progress()))
+      using line = new Progress({ logMs: loggedMs })
+      using _timer = systemClock.every(shownMs, () => line.show(progress()))
       for await (const filled of outcomes) {
         const kind = filled.outcome === 'pinned' ? 'whole' : filled.outcome === 'expired' ? 'expired' : 'incomplete'
         tally.pins++
@@ -70,11 +65,7 @@ export class Rescue implements AsyncDisposable {
         if (kind === 'incomplete') this.#list(filled, json)
       }
     } catch (error) {
-      if (!(error instanceof ClusterError)) throw error
-      const message = `${error.message} (after ${counted(tally.pins, 'pin')}: solve the problem and run it again to resume)`
-      throw new ClusterError(error.fault, message, { cause: error })
-    } finally {
-      this.#line.clear()
+      throw reworded(error, message => `${message} (after ${counted(tally.pins, 'pin')}: solve the problem and run it again to resume)`)
     }
     const expired = tally.expired > 0 ? `, ${tally.expired} expired` : ''
     const summary = `${counted(tally.pins, 'pin')}: ${tally.whole} whole, ${tally.incomplete} not whole${expired}; ${fetched()}`
@@ -91,12 +82,7 @@ export class Rescue implements AsyncDisposable {
 
   /** The lines are a list that `state import` reads. */
   #list({ root: { cid, name }, outcome, reason, missing }: Filled, json: boolean): void {
-    this.#line.clear()
     if (json) printJson({ cid, name, outcome, reason, missing: missing.map(missingBlockJson.write) })
     else printLine(`${cid}  # ${name === '' ? '' : `${name}: `}${reason}`)
   }
-}
-
-async function* streamOf(pins: readonly Pin[]): AsyncIterable<Pin> {
-  yield* pins
 }

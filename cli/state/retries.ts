@@ -2,8 +2,9 @@
 
 import { STATUS_CODES } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
-import { ClusterError } from '../../src/errors.ts'
+import { peerUnreachable } from '../../src/errors.ts'
 import { backoffAfter } from '../../src/runtime/backoff.ts'
+import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 
 interface Reply {
   readonly statusCode: number
@@ -26,6 +27,9 @@ const firstWaitMs = 1_000
 export const waitMsMax = 60_000
 export const retryAfterMsMax = 3_600_000
 
+/** The sleep of this clock keeps the process alive, unlike that of the system's clock. */
+export const waitingClock: Clock = { ...systemClock, sleep: (ms, options) => setTimeout(ms, undefined, options) }
+
 /**
  * @returns the first reply that is neither 429 nor a transient 5XX
  * @throws ClusterError `peer_unreachable` with the last status
@@ -43,10 +47,7 @@ export async function withRetries<R extends Reply>(
     if (attempt === attemptsMax || waitMs > retryAfterMsMax) {
       const why =
         waitMs > retryAfterMsMax ? `and asks to wait ${Math.ceil(waitMs / 60_000)} minutes` : `to ${attemptsMax} attempts in a row`
-      throw new ClusterError(
-        { code: 'peer_unreachable', peer: null },
-        `${server} answers ${statusText(status)} ${why}: nothing was imported, run the command again later`
-      )
+      throw peerUnreachable(`${server} answers ${statusText(status)} ${why}: nothing was imported, run the command again later`)
     }
     onWait(status, waitMs)
     await sleep(waitMs)

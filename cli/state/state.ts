@@ -6,7 +6,7 @@
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { FlotillaClient } from '../../src/client/node-client.ts'
-import { ClusterError, isFault } from '../../src/errors.ts'
+import { ClusterError, isFault, reworded } from '../../src/errors.ts'
 import { exportBytes } from '../../src/pin-files/lines.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Pin, StateExport } from '../../src/types.ts'
@@ -14,7 +14,7 @@ import { command, group } from '../command.ts'
 import { connect } from '../connection.ts'
 import { contentsToJson, describeContents } from '../folder/folder-contents.ts'
 import { openStopped, salvageStopped } from '../folder/stopped-folder.ts'
-import { noteLine, ProgressLine, printJson, printLine, printLines } from '../output.ts'
+import { noteLine, Progress, printJson, printLine, printLines } from '../output.ts'
 import { exportTarget, isStdout, type WriteExport } from './export-target.ts'
 import { importCommand } from './import.ts'
 
@@ -59,7 +59,7 @@ const exportCommand = command({
     await using client = connect(options)
     const exported = await client.exportState({ consistency: options.consistency }).catch(error => {
       if (options.consistency === 'local' || !(isFault(error, 'no_leader') || isFault(error, 'timeout'))) throw error
-      throw new ClusterError(error.fault, `${error.message}. "--consistency local" exports what this peer has`, { cause: error })
+      throw reworded(error, message => `${message}. "--consistency local" exports what this peer has`)
     })
     await write(exported, { ...options, target })
     const lacking = await lackingInExport(client)
@@ -98,7 +98,7 @@ async function write(
 ): Promise<void> {
   let count = 0
   const counting = async function* (): AsyncIterable<Pin> {
-    using line = new ProgressLine()
+    using line = new Progress()
     for await (const pin of pins) {
       if (++count % 1_000 === 0) line.show(`${count} pins`)
       yield pin

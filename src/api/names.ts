@@ -13,7 +13,7 @@ import type { Cid, IpfsPath, PinProgress } from '../types.ts'
 import type { ReadOptions, Scoped, Signed } from './call-options.ts'
 import type { Declarations } from './declaration.ts'
 import { component, describeFields, doc, serverOnly } from './descriptions.ts'
-import { type Codec, converted, field, object, optional } from './json/fields.ts'
+import { type Codec, field, object, onlyField, optional } from './json/fields.ts'
 import { pinProgressJson } from './json/pins.ts'
 import { choice, cid, count, flag, integer, list, nullable, orEmpty, parsed, text, texts, time } from './json/values.ts'
 import * as param from './params.ts'
@@ -24,7 +24,7 @@ export interface Name {
   readonly label: string
   /** The IPNS name, in base 36. `null` for a tracked name, which has no key. */
   readonly id: string | null
-  /** In lower case and Punycode, without a trailing dot. */
+  /** The domains are in lower case and Punycode, without a trailing dot. */
   readonly domains: readonly string[]
   /** Versions that stay pinned, the current one included. */
   readonly keep: number
@@ -36,7 +36,7 @@ export interface Name {
   readonly sequence: number | null
   /** When the signed record expires. `null` if there is none. */
   readonly validUntil: number | null
-  /** Of its records. `null`: the default. */
+  /** This is the TTL of its records. `null` means the default. */
   readonly ttlMs: number | null
   /** Copies of each new version; 0: the default of the cluster. */
   readonly replicationMin: number
@@ -335,20 +335,14 @@ component(nameProgressJson, 'NameProgress', 'The copies of a new version, and at
   new_version: '`false` if the target was the current version already'
 })
 
-const checkedNameJson = converted(object<{ readonly name: Name | null }>({ name: field('name', nullable(nameJson)) }), {
-  read: ({ name }) => name,
-  write: (name: Name | null) => ({ name })
-})
+const checkedNameJson = onlyField('name', nullable(nameJson))
 
 const base64Key: Codec<NameKey> = {
   ...parsed(text => new Secret<Uint8Array>(latin1Bytes(atob(text)))),
   write: key => btoa(String.fromCharCode(...key.reveal()))
 }
 
-const nameKeyJson = converted(object<{ readonly key: NameKey }>({ key: field('key', base64Key) }), {
-  read: ({ key }) => key,
-  write: (key: NameKey) => ({ key })
-})
+const nameKeyJson = onlyField('key', base64Key)
 
 // ---- calls ----
 

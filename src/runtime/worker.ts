@@ -48,13 +48,11 @@ export interface WorkerTotals {
   elapsedMs: number
 }
 
-/** By the names of the workers, since this process started. Many owners spawn workers, and the metrics need them all. */
+/** These are the totals since this process started, by the names of the workers. Many owners spawn workers, and the metrics need them all. */
 export const workerTotals = new Map<string, WorkerTotals>()
 
 export function totalsOf({ name }: Pick<Worker, 'name'>): WorkerTotals {
-  const totals = workerTotals.get(name) ?? { runs: 0, errors: 0, elapsedMs: 0 }
-  workerTotals.set(name, totals)
-  return totals
+  return workerTotals.getOrInsert(name, { runs: 0, errors: 0, elapsedMs: 0 })
 }
 
 interface LoopOptions {

@@ -44,7 +44,6 @@ interface Ending {
   readonly keys?: Manifest['keys']
   readonly waived?: Manifest['waived']
   readonly trend?: Manifest['trend']
-  readonly details?: unknown
 }
 
 export class SnapshotDraft {
@@ -53,7 +52,7 @@ export class SnapshotDraft {
     look: wanted => this.look(wanted.map(({ cid }) => cid)),
     put: block => this.put(block, block.links)
   }
-  /** On older snapshots, by id. They are recorded with the commit. */
+  /** The commit records these verdicts on older snapshots, which are kept by id. */
   readonly verdicts = new Map<string, Verdict>()
   readonly #parts: Parts
   readonly #settings: Settings
@@ -113,9 +112,7 @@ export class SnapshotDraft {
   write(part: string, content: string | Uint8Array): Promise<void> {
     const { id, signal } = this.#settings
     const put = (number: number, bytes: Buffer) => this.#parts.target.put(`snapshots/${id}/${partFile(part, number)}`, bytes, { signal })
-    const writer = this.#writers.get(part) ?? new PartWriter(put)
-    this.#writers.set(part, writer)
-    return writer.write(content)
+    return this.#writers.getOrInsertComputed(part, () => new PartWriter(put)).write(content)
   }
 
   /** Makes the blocks so far durable, so that the next run goes on from there. */
@@ -128,16 +125,7 @@ export class SnapshotDraft {
    * lacks the keys or the state and that is not `waived`
    * @throws ClusterError `refused` if blocks that the run has relied on may be gone
    */
-  async commit({
-    isComplete,
-    isUnconfirmed,
-    logIndex,
-    continues = [],
-    keys = 'none',
-    waived,
-    trend,
-    details = null
-  }: Ending): Promise<Snapshot> {
+  async commit({ isComplete, isUnconfirmed, logIndex, continues = [], keys = 'none', waived, trend }: Ending): Promise<Snapshot> {
     const { target, clock } = this.#parts
     const { id, start, signal } = this.#settings
     await this.flush()
@@ -158,7 +146,7 @@ export class SnapshotDraft {
       written: this.written,
       parts,
       ...view,
-      details
+      details: null
     }
     const records = await this.#requireNoLoss()
     const isNews = this.#catalog.snapshots.some(({ id, verdict }) => this.verdicts.has(id) && this.verdicts.get(id) !== verdict)

@@ -23,7 +23,7 @@ import type { Copy, StoredBlocks } from './stored-blocks.ts'
 
 /** What the surveyed snapshots use of one pack. Of several copies of a block they use the best. */
 export interface Usage {
-  /** Of the sections of sound copies. */
+  /** This counts the sections of the sound copies. */
   bytes: number
   /** It has the only trace of a block that is needed and damaged. */
   hasDamagedBlock: boolean
@@ -39,7 +39,7 @@ const [judged, broken] = [8, 16]
 const sortedMax = 16_384
 /** Blocks whose links are in memory at once. */
 const lookupsMax = 256
-/** Of the damaged blocks of one pin. */
+/** At most this many damaged blocks of one pin are named. */
 const namedBlocksMax = 10
 
 interface Frame {
@@ -50,7 +50,7 @@ interface Frame {
 }
 
 export class Survey {
-  /** By pack. */
+  /** The key is the name of a pack. */
   readonly usage = new Map<string, Usage>()
   /** That are in use. */
   blocks = 0
@@ -209,9 +209,7 @@ export class Survey {
   }
 
   #usageOf({ pack }: Copy): Usage {
-    let usage = this.usage.get(pack.name)
-    if (usage === undefined) this.usage.set(pack.name, (usage = { bytes: 0, hasDamagedBlock: false, marks: new Uint8Array() }))
-    return usage
+    return this.usage.getOrInsertComputed(pack.name, () => ({ bytes: 0, hasDamagedBlock: false, marks: new Uint8Array() }))
   }
 
   #has({ pack, ordinal }: Copy, flag: number): boolean {
@@ -232,8 +230,8 @@ function isSaved({ missing }: Root): boolean {
   return missing === undefined
 }
 
-/** @returns the flags as they were */
-function mark(usage: Usage, ordinal: number, flags: number): number {
+/** Adds flags to the copy with this ordinal in a pack. @returns the flags as they were */
+export function mark(usage: Pick<Usage, 'marks'>, ordinal: number, flags: number): number {
   if (ordinal >= usage.marks.length) {
     const marks = new Uint8Array(2 * ordinal + 1)
     marks.set(usage.marks)

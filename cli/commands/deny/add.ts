@@ -4,18 +4,17 @@ import type { Json } from '../../../src/api/json/fields.ts'
 import { containingPinJson, denyReasonMax, denyRulesMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { blockKey, type Finding, gapsOf, isComplete, type Rejected, TakedownSearch } from '../../../src/client/takedown-steps.ts'
-import { ClusterError, invalid, refused } from '../../../src/errors.ts'
+import { ClusterError, invalid, refused, reworded } from '../../../src/errors.ts'
 import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { reportedTarget } from '../../../src/text/typed-cid.ts'
 import type { Cid, IpfsPath } from '../../../src/types.ts'
-import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
-import { formatUtc, incompleteExitCode, noteLine, ProgressLine, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { formatUtc, incompleteExitCode, noteLine, Progress, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
@@ -26,7 +25,7 @@ const namedOwnersMax = 10
 /** The other fields of a line are not ignored, because they may have another address, or say that this one must stay. */
 const listAdvice = 'put each address on its own line, without a heading or a reason. "cut -d, -f1" takes the first column of a table'
 
-export const denyAddCommand = command({
+export const denyAddCommand = peerCommand({
   command: 'add <targets..>',
   describe: 'Take CIDs down: stop serving them, remove all pins that contain them, and delete their blocks',
   builder: parser =>
@@ -55,7 +54,7 @@ export const denyAddCommand = command({
       .epilogue(
         `Exit codes: 0 the blocks are removed from all peers; ${incompleteExitCode} the rules are in force, but a Kubo has or may have the blocks; 1 a CID was not denied.`
       ),
-  async handler({ reason = '', dryRun, yes, json, ...options }) {
+  async handler({ reason = '', dryRun, yes, json, ...options }, client) {
     const searchMs = parseDurationOption(options.searchTimeout)
     const timeoutMs = parseDurationOption(options.waitTimeout)
     await using input = await reportedTargets(options.targets)
@@ -65,7 +64,6 @@ export const denyAddCommand = command({
       )
     if (!dryRun) requireReason(reason)
     if (!yes && !dryRun && !canAsk(input)) throw invalid('this deletes content: add --yes to do it, or --dry-run to see what it selects')
-    await using client = connect(options)
     const targets = await Array.fromAsync(input.items)
     const searched = await search(client, targets, { searchMs, pinsMax: dryRun || json ? listedPinsMax : shownPinsMax })
     const { findings } = searched
@@ -106,7 +104,7 @@ async function search(
   targets: readonly (Cid | IpfsPath)[],
   { searchMs, pinsMax }: { readonly searchMs: number; readonly pinsMax: number }
 ): Promise<TakedownSearch> {
-  using progress = new ProgressLine()
+  using progress = new Progress()
   const search = new TakedownSearch()
   const endMs = performance.now() + searchMs
   const onProgress = () => {
@@ -206,9 +204,7 @@ async function takeDown(
   await addRules(client, cids, reason)
   if (!json) printLine(`Denied ${cids.length === 1 ? cids[0] : `${cids.length} CIDs`}.`)
   const rules = await awaitRemoval(client, cids, { timeoutMs }).catch(error => {
-    if (!(error instanceof ClusterError)) throw error
-    const message = `the rules are in force, but their state could not be read (see "flotilla deny ls"): ${error.message}`
-    throw new ClusterError(error.fault, message, { cause: error })
+    throw reworded(error, message => `the rules are in force, but their state could not be read (see "flotilla deny ls"): ${message}`)
   })
   if (rules.length < cids.length) throw refused('a rule was removed again meanwhile: see "flotilla deny ls"')
   const report = new RemovalReport()
@@ -220,7 +216,7 @@ async function takeDown(
 }
 
 async function addRules(client: FlotillaClient, cids: readonly Cid[], reason: string): Promise<void> {
-  using progress = new ProgressLine()
+  using progress = new Progress()
   let added = 0
   try {
     await inParallel(cids, async cid => {
@@ -228,8 +224,7 @@ async function addRules(client: FlotillaClient, cids: readonly Cid[], reason: st
       progress.show(`denying: ${++added} of ${cids.length}`)
     })
   } catch (error) {
-    if (added === 0 || !(error instanceof ClusterError)) throw error
-    throw new ClusterError(error.fault, `${error.message} (after at least ${added} of ${cids.length} rules)`, { cause: error })
+    throw added === 0 ? error : reworded(error, message => `${message} (after at least ${added} of ${cids.length} rules)`)
   }
 }
 

@@ -6,33 +6,31 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, isFault } from '../../../src/errors.ts'
 import { counted } from '../../../src/text/counted.ts'
 import type { BalancedPeer, BalanceStatus, Transfer } from '../../../src/types.ts'
-import { command } from '../../command.ts'
 import { canAsk, confirm, yesOption } from '../../confirm.ts'
-import { connect } from '../../connection.ts'
 import {
   estimateTexts,
   Failed,
   formatUtc,
   noteLine,
-  ProgressLine,
-  ProgressLines,
+  Progress,
   printJson,
   printLine,
   printLines,
   sizeOrDash,
   tableOf
 } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { describeBalance } from '../health/transfers.ts'
 
 const pollMs = 1_000
-/** Between two lines of progress in a log. */
+/** A log gets a line of progress this often. */
 const loggedProgressMs = 300_000
 /** Calls in a row that may fail, as while the peer restarts. */
 const failuresMax = 60
 /** A peer that stores this share of the bytes of the one with the most may already have most pins. */
 const mostBytesShare = 0.9
 
-export const balanceCommand = command({
+export const balanceCommand = peerCommand({
   command: 'balance',
   describe: 'Move copies from full peers to empty ones, until all disks are equally full',
   builder: parser =>
@@ -47,9 +45,8 @@ export const balanceCommand = command({
       })
       .option('stop', { type: 'boolean', default: false, describe: 'Stop the running balance; completed moves stay' })
       .example('$0 peers balance', 'after a peer with an empty disk has joined'),
-  async handler({ 'dry-run': isDryRun, yes, wait, 'include-older': includesOlder, stop, ...options }) {
+  async handler({ 'dry-run': isDryRun, yes, wait, 'include-older': includesOlder, stop, ...options }, client) {
     if (stop && isDryRun) throw invalid('--stop has no dry run: leave out one of the two')
-    await using client = connect(options)
     if (stop) await client.stopBalance()
     let status = await client.balance()
     if (status === null || (!stop && status.endedAt !== null)) {
@@ -94,23 +91,18 @@ async function planAndStart(client: FlotillaClient, { isDryRun, yes, includesOld
 }
 
 async function planned(client: FlotillaClient, includesOlder: boolean): Promise<BalancePlan> {
-  using line = new ProgressLine()
+  using line = new Progress()
   line.show('Checking all pins…')
   return await client.planBalance({ includesOlder })
 }
 
 async function followed(client: FlotillaClient, first: BalanceStatus): Promise<BalanceStatus> {
-  using lines = new ProgressLines()
+  using lines = new Progress({ logMs: loggedProgressMs })
   let status = first
   let moves: Transfer | undefined
-  let loggedMs = performance.now()
   for (let failures = 0; status.endedAt === null;) {
     const progress = [describeBalance(status), progressOf(status, moves)]
-    lines.show(progress)
-    if (!process.stderr.isTTY && performance.now() >= loggedMs + loggedProgressMs) {
-      loggedMs = performance.now()
-      noteLine(progress.join(' '))
-    }
+    lines.showLines(progress, [progress.join(' ')])
     await sleep(pollMs)
     try {
       const overview = await client.overview()

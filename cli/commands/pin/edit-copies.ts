@@ -2,13 +2,13 @@
 
 import { type ReplicationChange, type ReplicationOutcome, replicationPinsMax, type SelectedPin } from '../../../src/api/replication.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, refused } from '../../../src/errors.ts'
+import { refused, reworded } from '../../../src/errors.ts'
 import { listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { peerNames } from '../../../src/text/name-lists.ts'
 import type { InputItems } from '../../input-items.ts'
-import { noteLine, ProgressLine, printJson, printLine, roughly } from '../../output.ts'
+import { noteLine, Progress, printJson, printLine, roughly } from '../../output.ts'
 import { spooledInput } from '../../stored-input.ts'
 import { formatFactors } from './requests.ts'
 
@@ -51,8 +51,9 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
   const tally: Tally = { pins: 0, changed: 0, unchanged: 0, not_pinned: 0, failed: 0, left_of_customers: 0, left_over_limit: 0 }
   const mistakes = (): number => tally.failed + (isAll ? 0 : tally.not_pinned)
   if (change.replicationMax !== -1) await warnOfSilentMembers(client)
-  using line = new ProgressLine()
+  using line = new Progress()
   const startedMs = performance.now()
+  const advice = 'solve the problem and run it again'
   try {
     for await (const pins of batches(input.items, replicationPinsMax)) {
       for await (const outcome of client.setReplication({ ...change, pins }, { owner })) {
@@ -60,10 +61,7 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
         if (result === 'failed' && !faultsOfOnePin.includes(fault ?? '')) throw refused(error)
         const before = mistakes()
         add(tally, outcome)
-        if (mistakes() > before && before < shownFailuresMax) {
-          line.clear()
-          noteLine(`flotilla: ${cid}: ${error || 'it is not pinned'}`)
-        }
+        if (mistakes() > before && before < shownFailuresMax) noteLine(`flotilla: ${cid}: ${error || 'it is not pinned'}`)
         if (tally.pins % progressStep !== 0) continue
         const progress = progressText(tally.pins, input.count, performance.now() - startedMs)
         if (!process.stderr.isTTY && tally.pins % loggedStep === 0) noteLine(progress)
@@ -71,9 +69,8 @@ export async function editCopies(client: FlotillaClient, input: InputItems<Selec
       }
     }
   } catch (error) {
-    throw withWayOn(error, { done: tally.pins, count: input.count })
+    throw tally.pins === 0 ? error : reworded(error, message => `${message} (after at least ${tally.pins} of ${input.count}: ${advice})`)
   }
-  line.clear()
   if (json) printJson(tally)
   else printLine(summaryOf(tally, options))
   for (const note of notesOf(tally)) noteLine(note)
@@ -99,12 +96,6 @@ function add(tally: Tally, { result, leftOfCustomers, leftOverLimit }: Replicati
 
 function progressText(done: number, count: number, elapsedMs: number): string {
   return `${done} of ${counted(count, 'pin')}, about ${roughly((elapsedMs / done) * (count - done))} left`
-}
-
-function withWayOn(error: unknown, { done, count }: { readonly done: number; readonly count: number }): unknown {
-  if (!(error instanceof ClusterError) || done === 0) return error
-  const way = 'solve the problem and run it again'
-  return new ClusterError(error.fault, `${error.message} (after at least ${done} of ${count}: ${way})`, { cause: error })
 }
 
 function summaryOf({ pins, changed, unchanged, not_pinned: missing, failed }: Tally, options: EditOptions): string {

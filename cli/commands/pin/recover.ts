@@ -2,7 +2,7 @@
 
 import { pinStatusToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { ClusterError, refused } from '../../../src/errors.ts'
+import { peerUnreachable, refused } from '../../../src/errors.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { formatSize } from '../../../src/text/size.ts'
@@ -11,11 +11,12 @@ import type { Cid, PinStatus } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
-import { noteLine, ProgressLine, printJson, printLine, printLines } from '../../output.ts'
+import { noteLine, Progress, printJson, printLine, printLines } from '../../output.ts'
+import { peerCommand } from '../../peer-command.ts'
 import { describeStatus } from './status.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
-/** Between two lines of progress in a log, which has no progress line. */
+/** A log has no progress line, and gets an ordinary line this often. */
 const loggedProgressMs = 30_000
 const shownMax = 100_000
 
@@ -38,12 +39,9 @@ export const pinRecoverCommand = command({
 export async function recoverPins(args: readonly string[], options: CommonOptions): Promise<void> {
   await using input = await inputItems(args, { parseArgument: typedCid, parseList: cidsInFile })
   await using client = connect(options)
-  using checks = new Checks(client)
-  const print = statusPrinter(options)
-  const show = (status: PinStatus, position: number): void => {
-    checks.line.clear()
-    print(status, position)
-  }
+  using line = new Progress({ logMs: loggedProgressMs })
+  const checks = new Checks(client, line)
+  const show = statusPrinter(options)
   if (args.length > 0) {
     const call = async (cid: Cid): Promise<PinStatus> => {
       await withUnpinnedHint(client, checks.run(cid), input)
@@ -60,21 +58,20 @@ export async function recoverPins(args: readonly string[], options: CommonOption
       show(await client.status(cid), position++)
     })
   }
-  checks.line.clear()
   if (checks.hasFailed) throw refused('not every copy was read and found intact')
   if (args.length === 0 && !options.json) printLine(`All copies are intact: ${checks.progress}.`)
 }
 
 /** Runs checks, shows their common progress, and names each failure on stderr. */
-class Checks implements Disposable {
-  readonly line = new ProgressLine()
+class Checks {
   hasFailed = false
   readonly #client: FlotillaClient
+  readonly #line: Progress
   readonly #totals = { copies: 0, bytes: 0 }
-  #loggedMs = performance.now()
 
-  constructor(client: FlotillaClient) {
+  constructor(client: FlotillaClient, line: Progress) {
     this.#client = client
+    this.#line = line
   }
 
   get progress(): string {
@@ -90,28 +87,16 @@ class Checks implements Disposable {
       last = next
       for (const { cid, peer, peerName, error } of next.failures) {
         this.hasFailed = true
-        this.line.clear()
         noteLine(`${cid ?? 'the copies'} on ${peerName || peer}: ${error}`)
         if (cid !== null) await onFailedPin?.(cid)
       }
-      this.#showProgress()
+      this.#line.show(this.progress)
     }
-    if (!last.done) throw new ClusterError({ code: 'peer_unreachable', peer: null }, 'the check has ended without a result: run it again')
-  }
-
-  [Symbol.dispose](): void {
-    this.line.clear()
-  }
-
-  #showProgress(): void {
-    this.line.show(this.progress)
-    if (process.stderr.isTTY || performance.now() < this.#loggedMs + loggedProgressMs) return
-    this.#loggedMs = performance.now()
-    noteLine(this.progress)
+    if (!last.done) throw peerUnreachable('the check has ended without a result: run it again')
   }
 }
 
-export const pinCancelCommand = command({
+export const pinCancelCommand = peerCommand({
   command: 'cancel <cids..>',
   describe: 'Stop fetching pins, but keep them in the pinset; "pin rm" unpins them',
   builder: parser =>
@@ -124,9 +109,8 @@ export const pinCancelCommand = command({
       })
       .option('local', { type: 'boolean', describe: 'Only on the contacted peer' })
       .example('$0 pin cancel bafybei…', '"pin recover" or "pin add" with the same CID starts it again'),
-  async handler({ cids, local, ...options }) {
+  async handler({ cids, local, ...options }, client) {
     await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
-    await using client = connect(options)
     const call = (cid: Cid) => withUnpinnedHint(client, client.cancel(cid, { local }), input)
     await forEachItem(input, { call, show: statusPrinter(options), json: options.json })
   }

@@ -13,7 +13,7 @@ export interface Entry {
   readonly isFolder: boolean
   /** Bytes of the content. 0 for a folder. */
   readonly size: number
-  /** With all blocks below. */
+  /** This size includes all blocks below the entry. */
   readonly cumulativeSize: number
   /** The parts of a file, or the entries of a folder. */
   readonly links: readonly PBLink[]
@@ -66,10 +66,13 @@ export async function resolve(blocks: NodeBlocks, path: string, options: ReadOpt
   if (parsed.namespace === 'ipns') throw unsupported('IPNS')
   let cid = CID.decode(cidBytes(parsed.root))
   for (const name of parsed.segments) {
-    const { isFolder, links } = await entryOf(blocks, cid, options)
-    const link = isFolder ? links.find(({ Name }) => Name === name) : undefined
-    if (link === undefined) throw new RpcError(`no link named "${name}" under ${cid}`)
-    cid = link.Hash
+    const child = childOf(await entryOf(blocks, cid, options), name)
+    if (child === undefined) throw new RpcError(`no link named "${name}" under ${cid}`)
+    cid = child
   }
   return cid
+}
+
+export function childOf({ isFolder, links }: Entry, name: string): CID | undefined {
+  return isFolder ? links.find(({ Name }) => Name === name)?.Hash : undefined
 }

@@ -75,7 +75,7 @@ export function object<T, Extra extends string = never>(fields: Table<T, Extra>)
   }
 }
 
-/** Only the schema of an object, for one that is read and written by hand. */
+/** Gives only the schema of an object that is read and written by hand. */
 export function describedObject(rows: readonly Row[]): Described {
   return { rows, schema: tools => tools.object(rows) }
 }
@@ -116,6 +116,14 @@ export function converted<T, Inner, Wire>(
   convert: { readonly read: (inner: Inner) => T; readonly write: (value: T) => NoInfer<Inner> }
 ): Codec<T, Wire> {
   return { ...described, read: (json, name) => convert.read(read(json, name)), write: value => write(convert.write(value)) }
+}
+
+/** The codec of a value that travels as the only field of an object. */
+export function onlyField<T>(name: string, codec: Codec<T>): Codec<T, Json> {
+  return converted(object<{ readonly value: T }>({ value: field(name, codec) }), {
+    read: ({ value }) => value,
+    write: value => ({ value })
+  })
 }
 
 /** @throws ClusterError `invalid` if `json` is not an object */
