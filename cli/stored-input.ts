@@ -53,9 +53,7 @@ export async function spooledInput(bytes: AsyncIterable<Uint8Array>): Promise<St
   } catch (error) {
     if (diskFaultOf(error) !== 'full') throw error
     const way = 'set TMPDIR to a folder with more free space'
-    throw refused(`the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, {
-      cause: error
-    })
+    throw refused(`the input does not fit into ${tmpdir()}: ${way}; nothing was changed`, error)
   }
   const { size } = await handle.stat()
   // A destroyed stream may still have a read in flight, so the file is closed only after that has settled.

@@ -87,10 +87,5 @@ export interface KeptUpload {
   readonly pinWithoutLinks?: ((options: Abortable) => Promise<boolean>) | undefined
 }
 
-/** Automatic garbage collections need only this of `KuboTracker`. */
-export interface Tracker {
-  counts(): TrackerCounts
-}
-
 /** What a comparison with the records needs of a wanted pin. */
 export type WantedVersion = Pick<Wanted, 'cid' | 'mode' | 'version'>

@@ -10,7 +10,7 @@ import type { Informer } from '../../reports/informer.ts'
 import { roomUntil } from '../../reports/member-space.ts'
 import type { GarbageCollector } from '../../space/garbage-collector.ts'
 import type { GracePeriods } from '../../space/grace-periods.ts'
-import type { Tracker } from '../../tracker/tracker-api.ts'
+import type { KuboTracker } from '../../tracker/tracker.ts'
 import {
   attemptAfter,
   bytesToRelease,
@@ -41,7 +41,7 @@ export interface AutoCollectorParts {
   readonly pauses: Pick<PauseWatch, 'refresh' | 'isPaused' | 'isInformed' | 'onCollected'>
   readonly informer: Pick<Informer, 'refresh' | 'reportSection'>
   readonly kubo: Pick<Kubo, 'unpins'>
-  readonly tracker: Pick<Tracker, 'counts'>
+  readonly tracker: Pick<KuboTracker, 'counts'>
   /** See `GcSituation.promisedBytes`. */
   readonly promisedBytes: () => number
   readonly isOn: () => boolean
