@@ -102,7 +102,8 @@ export class KeptBlocks {
     let inheritedMs = 0
     for (const { cid } of blocksOf(root)) {
       const basis = isComplete ? 'it has had' : this.#basisOf(cid)
-      const ageMs = basis === 'was kept for an earlier version' ? Math.min(...this.#pinsCountingOn(cid).map(pin => this.#claimAgeMs(pin))) : 0
+      const ageMs =
+        basis === 'was kept for an earlier version' ? Math.min(...this.#pinsCountingOn(cid).map(pin => this.#claimAgeMs(pin))) : 0
       if (basis && ageMs < hourMs - slackMs) countsOn.set(cid, basis)
       inheritedMs = Math.max(inheritedMs, ageMs)
       for (const { uploads } of this.#disks.values()) uploads.delete(cid)

@@ -140,8 +140,8 @@ test('a pin inherits the claims of versions that were replaced before they had a
   assert.equal(Array.from({ length: 50 }, () => replace()).at(-1), 16)
 })
 
-test('pins that come and go pass a claim on for one hour, however long each has stayed', () => {
-  fc.assert(
+test('pins that come and go pass a claim on for one hour, however long each has stayed', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 12 }), lifetimes => {
       const { time, arriving, pin } = arrivingPin()
       let previous = pin
