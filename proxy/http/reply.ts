@@ -19,6 +19,7 @@ import { endWithUnreadBody, resetLater } from './closing.ts'
 import { httpStatusOf } from './faults.ts'
 import { waitForDrain } from './reader.ts'
 import { logOf, requestIdHeader } from './request-log.ts'
+import { TextBatcher } from './text-batcher.ts'
 
 /** Characters that are buffered before a write. */
 const flushAt = 64 * 1024
@@ -175,13 +176,16 @@ export async function sendLineTexts<T>(
     return
   }
   if (early === undefined) response.flushHeaders()
-  const lines = new LineBatcher(response)
+  const lines = new TextBatcher(chunk => response.destroyed || response.write(chunk))
+  const flush = (): Promise<void> => {
+    lines.flush()
+    return waitForDrain(response)
+  }
   let trailers: Readonly<Record<string, string>> = { [streamErrorTrailer]: '' }
   try {
     for (let item: IteratorResult<T, unknown> = early ?? (await first); !item.done; item = await iterator.next()) {
       const text = toText(item.value)
-      const isFull = lines.write(text === heartbeat ? text : `${text}\n`)
-      if (isFull) await lines.flush()
+      if (lines.add(text === heartbeat ? text : `${text}\n`) >= flushAt || response.writableNeedDrain) await flush()
       if (response.destroyed) {
         await iterator.return?.()
         return
@@ -191,51 +195,16 @@ export async function sendLineTexts<T>(
     // The iteration was aborted because the client has left.
     if (response.destroyed) return
     logOf(request, response).warn({ err: error }, 'stream failed after its first line')
-    if (breaksOff) return await lines.flush().then(() => breakOff(reply, error))
+    if (breaksOff) return await flush().then(() => breakOff(reply, error))
     trailers = {
       [streamErrorTrailer]: toHeaderText(messageOf(error)),
       ...(error instanceof ClusterError && { [faultHeader]: faultToHeader(error.fault) })
     }
   }
   const hasTrailerLine = !asksForList(reply) && request.headers[trailerLineHeader] !== undefined
-  if (hasTrailerLine) lines.write(`${trailerLine(trailers)}\n`)
-  await lines.flush()
+  if (hasTrailerLine) lines.add(`${trailerLine(trailers)}\n`)
+  await flush()
   if (hasTrailers) response.addTrailers(trailers)
   if (hasTrailers || hasTrailerLine || trailers[streamErrorTrailer] === '') response.end()
   else resetLater(response.socket ?? request.socket)
-}
-
-/** Joins the lines of one tick of the event loop into one chunk. */
-class LineBatcher {
-  readonly #response: ServerResponse
-  #pending = ''
-  #isScheduled = false
-
-  constructor(response: ServerResponse) {
-    this.#response = response
-  }
-
-  /** @returns whether to call {@link flush} before the next line */
-  write(line: string): boolean {
-    this.#pending += line
-    if (this.#pending.length >= flushAt || this.#response.writableNeedDrain) return true
-    if (this.#isScheduled) return false
-    this.#isScheduled = true
-    setImmediate(() => {
-      this.#isScheduled = false
-      if (!this.#response.destroyed) this.#send()
-    })
-    return false
-  }
-
-  /** Writes the buffered lines. Resolves when the response accepts more, or the client has left. */
-  flush(): Promise<void> {
-    this.#send()
-    return waitForDrain(this.#response)
-  }
-
-  #send(): void {
-    if (this.#pending !== '') this.#response.write(this.#pending)
-    this.#pending = ''
-  }
 }

@@ -7,11 +7,6 @@ import { headerOf } from '../http/head.ts'
 /** What a command takes. Only `paths` may also come as lines of a body. */
 export type Arguments = 'none' | 'optional paths' | 'paths' | 'two paths' | 'files'
 
-/** Whether the last part of the request's path may be the first argument. Commands that take files ignore it. */
-export function takesPath(kind: Arguments): boolean {
-  return kind !== 'none'
-}
-
 /** Whether a request has the arguments that its command needs. If one is missing, it passes to Kubo, which answers with its own error. */
 export function hasRequiredArguments(kind: Arguments, args: readonly string[], headers: readonly string[]): boolean {
   const form = formOf(headers)

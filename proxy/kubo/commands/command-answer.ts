@@ -5,6 +5,7 @@
 import type { Reader } from '../../../src/api/call-options.ts'
 import { retryAfterSeconds } from '../../../src/api/json/fault.ts'
 import { ClusterError, type Fault, isFault, messageOf } from '../../../src/errors.ts'
+import { TextBatcher } from '../../http/text-batcher.ts'
 import type { Header } from '../http/head.ts'
 import { headerText, type ResponseWriter } from '../http/response-writer.ts'
 import type { Format } from './call.ts'
@@ -25,8 +26,7 @@ export class CommandAnswer {
   readonly #response: ResponseWriter
   readonly #settings: AnswerSettings
   readonly #added: Header[] = []
-  #pending = ''
-  #isScheduled = false
+  readonly #values = new TextBatcher(chunk => this.#response.write(chunk))
 
   constructor(response: ResponseWriter, settings: AnswerSettings) {
     this.#response = response
@@ -46,23 +46,15 @@ export class CommandAnswer {
   /** Writes a value that is already encoded. Resolves when the next may be written. */
   async write(text: string): Promise<void> {
     this.begin()
-    this.#pending += text
-    if (this.#pending.length >= batchMax) {
-      this.#flush()
-      await this.#response.drained()
-    } else if (!this.#isScheduled) {
-      this.#isScheduled = true
-      setImmediate(() => {
-        this.#isScheduled = false
-        this.#flush()
-      })
-    }
+    if (this.#values.add(text) < batchMax) return
+    this.#values.flush()
+    await this.#response.drained()
   }
 
   /** Writes many encoded values at once. Resolves when more may be written. */
   async chunk(bytes: Buffer): Promise<void> {
     this.begin()
-    this.#flush()
+    this.#values.flush()
     if (!this.#response.write(bytes)) await this.#response.drained()
   }
 
@@ -78,7 +70,7 @@ export class CommandAnswer {
 
   end(): void {
     this.begin()
-    this.#flush()
+    this.#values.flush()
     this.#response.end()
   }
 
@@ -93,7 +85,7 @@ export class CommandAnswer {
       response.end()
       return
     }
-    this.#flush()
+    this.#values.flush()
     response.end([['X-Stream-Error', headerText(message)]])
   }
 
@@ -104,14 +96,9 @@ export class CommandAnswer {
   breakOff(error: unknown): void {
     if (!this.hasBegun) return void this.fail(error)
     const { message, kuboCode } = failureOf(error)
-    this.#pending += failureText(message, { format: this.#settings.format, kuboCode })
-    this.#flush()
+    this.#values.add(failureText(message, { format: this.#settings.format, kuboCode }))
+    this.#values.flush()
     this.#response.abort()
-  }
-
-  #flush(): void {
-    if (this.#pending !== '') this.#response.write(this.#pending)
-    this.#pending = ''
   }
 
   #begin(status: number, { isFailure = false } = {}): void {
@@ -144,6 +131,12 @@ export function goJson(value: unknown): string {
   return `${JSON.stringify(value).replace(/[<>&\u2028\u2029]/g, unsafe => `\\u${unsafe.charCodeAt(0).toString(16).padStart(4, '0')}`)}\n`
 }
 
+/** An element whose children are these fields, as Go encodes a structure. */
+export function xmlElement(name: string, fields: Readonly<Record<string, string | number | bigint>>): string {
+  const children = Object.entries(fields).map(([field, value]) => `<${field}>${xmlText(String(value))}</${field}>`)
+  return `<${name}>${children.join('')}</${name}>`
+}
+
 export function xmlText(text: string): string {
   const escapes: Readonly<Record<string, string>> = { '"': '&#34;', "'": '&#39;', '&': '&amp;', '<': '&lt;', '>': '&gt;' }
   return text.replace(/["'&<>]/g, character => escapes[character] ?? character)
@@ -154,7 +147,7 @@ function failureText(message: string, { format, kuboCode }: { format: Format; ku
     case 'text':
       return message
     case 'xml':
-      return `<Error><Message>${xmlText(message)}</Message><Code>${kuboCode}</Code></Error>`
+      return xmlElement('Error', { Message: message, Code: kuboCode })
     case 'json':
       return goJson({ Message: message, Code: kuboCode, Type: 'error' })
   }

@@ -26,7 +26,7 @@ import { addsToMfs } from '../leases/storing-commands.ts'
 import { UploadLease } from '../leases/upload-lease.ts'
 import { UploadTap } from '../pipeline/upload-tap.ts'
 import { allArguments, formOf } from './arguments.ts'
-import { type Call, deadlineExceeded, invalidEncoding, parseKuboFlag } from './call.ts'
+import { type Call, deadlineExceeded, invalidEncoding } from './call.ts'
 import { clusterOptionsIn } from './cluster-options.ts'
 import { CommandAnswer, sendFailure, sendText } from './command-answer.ts'
 import { type CallContext, KuboForClient, KuboForPrefixToken } from './context.ts'
@@ -37,7 +37,7 @@ import type { OwnNameMatcher } from './own-names.ts'
 import type { CommandCall, UnreadableCall } from './read-call.ts'
 import type { AnsweredCommand, UploadCommand } from './table.ts'
 import { AbandonedUploads } from './upload-answer.ts'
-import { type UploadContext, withoutPins } from './uploads.ts'
+import { isLocalOnly, type UploadContext, withoutPins } from './uploads.ts'
 
 interface CommandRunnerParts {
   readonly api: ClusterApi
@@ -248,7 +248,7 @@ export class CommandRunner {
         if (pins) await uploads.requireHolders({ ...pin, caller }, { waitsForCopies: waitFor !== 'committed', signal })
         const stored = { command: call.name, pins, changesMfs: addsToMfs(call.query), boundary }
         lease = held.use(await UploadLease.begin(uploads, { ...stored, port: 'proxy', prefix: caller?.prefix, signal }))
-        if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, head)
+        if (caller?.beginUpload) meter = meterOf(await caller.beginUpload(context), call, boundary)
       }
     } catch (error) {
       if (isFault(error, 'kubo_unreachable') && handOver(error)) return
@@ -317,16 +317,11 @@ export class CommandRunner {
 
 /** A Kubo that has the option `local-only` pins nothing with it. */
 function asksForPins(command: UploadCommand, call: Call): boolean {
-  const isLocalOnly =
-    readQuery(call.query)
-      .get('local-only')
-      ?.some(value => parseKuboFlag(value) !== false) ?? false
-  return command.isForCluster?.(call) !== false && !(call.name === 'dag/import' && isLocalOnly)
+  return command.isForCluster?.(call) !== false && !isLocalOnly(call)
 }
 
-function meterOf(limit: UploadLimit, call: Call, { headers }: RequestHead): UploadMeter {
-  const form = formOf(headers)
+function meterOf(limit: UploadLimit, call: Call, boundary: string | undefined): UploadMeter {
   const query = readQuery(call.query)
   const chunkers = ['chunker', 's'].flatMap(name => query.get(name) ?? [])
-  return new UploadMeter(limit, { command: call.name, chunkers, boundary: typeof form === 'string' ? undefined : form.boundary })
+  return new UploadMeter(limit, { command: call.name, chunkers, boundary })
 }

@@ -9,7 +9,7 @@ import { readQuery } from '../http/target.ts'
 import { kuboError } from '../http/upstream.ts'
 import type { Call } from './call.ts'
 import { cidText, isBaseName } from './cid-text.ts'
-import { goJson, xmlText } from './command-answer.ts'
+import { goJson, xmlElement } from './command-answer.ts'
 import { type CommandContext, pinError } from './context.ts'
 
 /** Before Kubo 0.43, `ipfs` sends one of these if its user gives none. They would replace the cluster's longer lifetime and shorter TTL. */
@@ -36,14 +36,14 @@ export async function namePublish(context: CommandContext): Promise<void> {
   const version = currentVersion(name)
   const [Name, Value] = [known.id, version ? pathOfVersion(version) : '']
   const text = call.flag('quieter', false) ? `${Name}\n` : `Published to ${Name}: ${Value}\n`
-  await send(context, { json: { Name, Value }, text, xml: `<IpnsEntry>${elements({ Name, Value })}</IpnsEntry>` })
+  await send(context, { json: { Name, Value }, text, xml: xmlElement('IpnsEntry', { Name, Value }) })
 }
 
 export async function nameResolve(context: CommandContext): Promise<void> {
   const [argument = ''] = context.args
   const Path = context.names.pathOf(argument, { mayBeBare: true })
   if (Path === undefined) throw kuboError('could not resolve name')
-  await send(context, { json: { Path }, text: `${Path}\n`, xml: `<ResolvedPath>${elements({ Path })}</ResolvedPath>` })
+  await send(context, { json: { Path }, text: `${Path}\n`, xml: xmlElement('ResolvedPath', { Path }) })
 }
 
 export async function listKeys(context: CommandContext): Promise<void> {
@@ -65,7 +65,7 @@ export async function listKeys(context: CommandContext): Promise<void> {
   const widthOf = (field: keyof Key) => Keys.reduce((width, key) => Math.max(width, key[field].length + 1), 0)
   const [idWidth, nameWidth] = [widthOf('Id'), widthOf('Name')]
   const lineOf = ({ Name, Id }: Key) => (call.flag('l', false) ? `${Id.padEnd(idWidth)}${Name.padEnd(nameWidth)}\n` : `${Name}\n`)
-  const xml = `<KeyOutputList>${Keys.map(key => `<Keys>${elements(key)}</Keys>`).join('')}</KeyOutputList>`
+  const xml = `<KeyOutputList>${Keys.map(key => xmlElement('Keys', key)).join('')}</KeyOutputList>`
   await send(context, { json: { Keys }, text: Keys.map(lineOf).join(''), xml })
 }
 
@@ -131,10 +131,4 @@ function labelTaken(label = ''): Error {
 async function send({ call, answer }: CommandContext, { json, ...others }: { json: unknown; text: string; xml: string }): Promise<void> {
   await answer.write(call.format === 'json' ? goJson(json) : others[call.format])
   answer.end()
-}
-
-function elements(fields: Readonly<Record<string, string>>): string {
-  return Object.entries(fields)
-    .map(([name, text]) => `<${name}>${xmlText(text)}</${name}>`)
-    .join('')
 }

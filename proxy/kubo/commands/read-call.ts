@@ -1,6 +1,6 @@
 /** Finds the command of the table that a request runs. All other requests pass to Kubo. */
 import { isOfApi, readQuery, requestPathOf, splitTarget } from '../http/target.ts'
-import { formOf, takesPath } from './arguments.ts'
+import { formOf } from './arguments.ts'
 import { type Call, callOf, type OptionNames, optionNames } from './call.ts'
 import { type Command, type NameCommand, nameCommands, table } from './table.ts'
 
@@ -84,7 +84,7 @@ export function commandIn(path: string): Pick<Entry, 'name' | 'command'> | undef
   return find(path, entries)?.entry
 }
 
-/** The last part of the path may be the first argument. */
+/** The last part of the path may be the first argument. Commands that take files ignore it. */
 function find<Row extends Command>(
   path: string,
   among: readonly Entry<Row>[]
@@ -93,7 +93,7 @@ function find<Row extends Command>(
   const rest = path.slice('/api/v0/'.length)
   for (const entry of among) {
     if (rest === entry.name) return { entry, args: [] }
-    if (!takesPath(entry.command.arguments) || !rest.startsWith(`${entry.name}/`)) continue
+    if (entry.command.arguments === 'none' || !rest.startsWith(`${entry.name}/`)) continue
     const argument = rest.slice(entry.name.length + 1)
     if (!argument.includes('/')) return { entry, args: [argument] }
   }

@@ -2,7 +2,7 @@
 import { parseRepoStat, type RepoStat } from '../../../src/kubo/repo-stat.ts'
 import type { Collected, PeerId } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
-import { goJson, xmlText } from './command-answer.ts'
+import { goJson, xmlElement } from './command-answer.ts'
 import type { CommandContext } from './context.ts'
 
 /** Timeout for other peers: `timeoutMinMs`, or `timeoutFactor` times what this peer's Kubo took, if that is longer. */
@@ -55,10 +55,8 @@ function sizeText(
   switch (call.format) {
     case 'json':
       return `{"RepoSize":${RepoSize},"StorageMax":${StorageMax},"NumObjects":${NumObjects},${goJson(info).slice(1)}`
-    case 'xml': {
-      const fields = Object.entries({ RepoSize, StorageMax, NumObjects, RepoPath, Version })
-      return `<Stat>${fields.map(([name, value]) => `<${name}>${xmlText(String(value))}</${name}>`).join('')}</Stat>`
-    }
+    case 'xml':
+      return xmlElement('Stat', { RepoSize, StorageMax, NumObjects, RepoPath, Version })
     case 'text': {
       const size = (bytes: bigint) => (call.flag('human', false) ? humanSize(bytes) : String(bytes))
       const sizes = `RepoSize:   ${size(RepoSize)}\nStorageMax: ${size(StorageMax)}\n`
@@ -104,7 +102,7 @@ function collectedText({ call }: CommandContext, { cid, error }: Collected): str
     case 'json':
       return goJson({ Key: cid === null ? null : { '/': cid }, ...(error === '' ? {} : { Error: error }) })
     case 'xml':
-      return `<GcResult><Key>${cid ?? ''}</Key><Error>${xmlText(error)}</Error></GcResult>`
+      return xmlElement('GcResult', { Key: cid ?? '', Error: error })
     case 'text':
       if (call.flag('silent', false)) return ''
       return cid === null ? `Error: ${error}\n` : `${call.flag('quiet', false) ? '' : 'removed '}${cid}\n`

@@ -15,7 +15,7 @@ import { isMissingBlock } from '../archives/missing-block.ts'
 import { readQuery } from '../http/target.ts'
 import { type Call, parseKuboFlag } from './call.ts'
 import { cidText } from './cid-text.ts'
-import { xmlText } from './command-answer.ts'
+import { xmlElement } from './command-answer.ts'
 import { type CallContext, waitForPeers } from './context.ts'
 import type { KuboRoots } from './kubo-roots.ts'
 import { awaitRollback } from './roll-back.ts'
@@ -117,7 +117,7 @@ export const add: Upload = {
   text: ({ Name = '', Hash = '', Bytes = 0, Size = '', Mode = '', Mtime = 0, MtimeNsecs = 0 }) =>
     `&{${Name} ${Hash} %!s(int64=${Bytes}) ${Size} ${Mode} %!s(int64=${Mtime}) %!s(int=${MtimeNsecs})}`,
   xml: ({ Name = '', Hash = '', Bytes = 0, Size = '', Mode = '', Mtime = 0, MtimeNsecs = 0 }) =>
-    element('AddEvent', fields({ Name, Hash, Bytes, Size, Mode, Mtime, MtimeNsecs }))
+    xmlElement('AddEvent', { Name, Hash, Bytes, Size, Mode, Mtime, MtimeNsecs })
 }
 
 export const blockPut: Upload = {
@@ -129,7 +129,7 @@ export const blockPut: Upload = {
     ({ Key = '' }) =>
       tryCid(Key),
   text: ({ Key }) => `${Key}\n`,
-  xml: ({ Key = '', Size = '' }) => element('BlockStat', fields({ Key, Size }))
+  xml: ({ Key = '', Size = '' }) => xmlElement('BlockStat', { Key, Size })
 }
 
 export const dagPut: Upload = {
@@ -146,7 +146,7 @@ export const dagPut: Upload = {
     ({ Cid }) =>
       tryCid(Cid?.['/'] ?? ''),
   text: ({ Cid }) => `${Cid?.['/']}\n`,
-  xml: ({ Cid }) => element('OutputObject', fields({ Cid: Cid?.['/'] ?? '' }))
+  xml: ({ Cid }) => xmlElement('OutputObject', { Cid: Cid?.['/'] ?? '' })
 }
 
 export const dagImport: Upload = {
@@ -170,8 +170,8 @@ export const dagImport: Upload = {
   },
   xml({ Stats, Root }) {
     const { Cid, PinErrorMsg = '' } = Root ?? {}
-    const content = Stats ? element('Stats', fields({ ...Stats })) : element('Root', fields({ Cid: Cid?.['/'] ?? '', PinErrorMsg }))
-    return element('CarImportOutput', content)
+    const content = Stats ? xmlElement('Stats', { ...Stats }) : xmlElement('Root', { Cid: Cid?.['/'] ?? '', PinErrorMsg })
+    return `<CarImportOutput>${content}</CarImportOutput>`
   }
 }
 
@@ -257,14 +257,4 @@ async function pinRoot(context: UploadContext, cid: Cid, turn: RootTurn): Promis
     // An unpin that follows the agreement comes after the upload, as it could with one Kubo.
     if (!isFault(error, 'not_pinned')) throw pinnedButNotCopied(error, cid)
   })
-}
-
-function fields(values: Readonly<Record<string, string | number>>): string {
-  return Object.entries(values)
-    .map(([name, value]) => element(name, xmlText(String(value))))
-    .join('')
-}
-
-function element(name: string, content: string): string {
-  return `<${name}>${content}</${name}>`
 }

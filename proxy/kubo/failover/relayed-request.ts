@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
+import { tryParse } from '../../../src/errors.ts'
 import { rootCidOf } from '../../../src/text/ipfs-path.ts'
 import type { Cid } from '../../../src/types.ts'
 import { readable, readsMfs, unlistedOption } from '../access/token-rights.ts'
@@ -63,11 +64,7 @@ export function relayHeaders(about: Relay): readonly string[] {
 
 /** @returns `undefined` if the request lacks the {@link relayHeaders}, or is not one that a member takes */
 export function relayOf(head: RequestHead): Relay | undefined {
-  try {
-    return relayableCall(head) && relay.parse(JSON.parse(headerOf(head.headers, relayHeader) ?? ''))
-  } catch {
-    return undefined
-  }
+  return tryParse(() => relayableCall(head) && relay.parse(JSON.parse(headerOf(head.headers, relayHeader) ?? '')))
 }
 
 /**
