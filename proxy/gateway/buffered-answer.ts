@@ -2,13 +2,10 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Writable } from 'node:stream'
 import type { SourceKind } from './kubo-gateways.ts'
+import type { KuboResponse } from './kubo-proxy.ts'
 
 /** Several answers may share one, so nothing in it may be changed. */
-export interface BufferedResponse {
-  readonly statusCode: number
-  readonly statusMessage: string | undefined
-  readonly headers: IncomingHttpHeaders
-  readonly rawHeaders: readonly string[]
+export interface BufferedResponse extends Pick<KuboResponse, 'statusCode' | 'statusMessage' | 'headers' | 'rawHeaders'> {
   readonly body: Buffer
 }
 

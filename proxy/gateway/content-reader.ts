@@ -25,18 +25,16 @@ interface ReaderParts {
 }
 
 export class ContentReader {
-  readonly #upstream: ReaderParts['upstream']
-  readonly #content: ReaderParts['content']
+  readonly #parts: ReaderParts
 
-  constructor({ upstream, content }: ReaderParts) {
-    this.#upstream = upstream
-    this.#content = content
+  constructor(parts: ReaderParts) {
+    this.#parts = parts
   }
 
   /** @throws Refusal if the answer is, or is below, denied content */
   async askChecked(question: Question): Promise<Answer> {
     const answer = await this.ask(question)
-    if (!this.#content.hasDenyRules()) return answer
+    if (!this.#parts.content.hasDenyRules()) return answer
     try {
       if (await this.#showsDenied(answer, question)) throw gone()
       return answer
@@ -47,7 +45,7 @@ export class ContentReader {
   }
 
   async #showsDenied({ statusCode, headers }: Answer, question: Question): Promise<boolean> {
-    const isDenied = (head: IncomingHttpHeaders) => rootsOf(head).some(cid => this.#content.isDenied(cid))
+    const isDenied = (head: IncomingHttpHeaders) => rootsOf(head).some(cid => this.#parts.content.isDenied(cid))
     if (isDenied(headers)) return true
     if (statusCode >= 400) return false
     const isDeniedAt = async (path: Path) => {
@@ -74,7 +72,7 @@ export class ContentReader {
     const { site, method, path, query, headers, signal } = question
     const below = encodePath({ ...path, segments: [...site.base, ...path.segments] })
     const { cid, holders, isPinned } = site
-    const answer = await this.#upstream.ask({ method, path: `/ipfs/${cid}${below}${query}`, headers, holders, isPinned }, signal)
+    const answer = await this.#parts.upstream.ask({ method, path: `/ipfs/${cid}${below}${query}`, headers, holders, isPinned }, signal)
     if (answer.statusCode !== 200 || headers['if-range'] === undefined) return answer
     // If the file has changed, Kubo 0.43 announces all of it, but begins at the range. That is a download resumed after a deploy.
     answer.destroy()

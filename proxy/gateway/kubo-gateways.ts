@@ -72,8 +72,7 @@ export class KuboGateways implements Disposable {
     const content = this.#content
     const [own] = this.#configured
     if (peer === content.self) return own && { kind: 'own', gateway: own, peer }
-    const gateway = this.#members.get(peer) ?? new KuboGateway(routeToMember(peer, content), this.#closing.signal)
-    this.#members.set(peer, gateway)
+    const gateway = this.#members.getOrInsertComputed(peer, () => new KuboGateway(routeToMember(peer, content), this.#closing.signal))
     return { kind: 'holder', gateway, peer }
   }
 }

@@ -45,22 +45,18 @@ const kuboHost = '127.0.0.1'
 const mutable: HeaderPolicy = { cacheControl: 'public, max-age=0' }
 
 export class Responder {
-  readonly #upstream: Pick<GatewayUpstream, 'ask'>
-  readonly #content: ContentApi
+  readonly #parts: ResponderParts
   readonly #settings: ResponderSettings
-  readonly #sites: Sites
   readonly #reader: ContentReader
   readonly #files: SiteFiles
   readonly #ownSites: OwnSites
 
-  constructor({ upstream, content, sites, clock }: ResponderParts, settings: ResponderSettings) {
-    this.#upstream = upstream
-    this.#content = content
+  constructor(parts: ResponderParts, settings: ResponderSettings) {
+    this.#parts = parts
     this.#settings = settings
-    this.#sites = sites
-    this.#reader = new ContentReader({ upstream, content })
-    this.#files = new SiteFiles({ reader: this.#reader, content, clock })
-    this.#ownSites = new OwnSites({ content, sites, files: this.#files, reader: this.#reader, clock })
+    this.#reader = new ContentReader(parts)
+    this.#files = new SiteFiles({ ...parts, reader: this.#reader })
+    this.#ownSites = new OwnSites({ ...parts, files: this.#files, reader: this.#reader })
   }
 
   /** @throws Refusal; ClusterError */
@@ -69,7 +65,7 @@ export class Responder {
     const { method = 'GET', headers } = reply.request.raw
     const options = { isOnlyIfCached: /(^|[\s,])only-if-cached\b/i.test(headers['cache-control'] ?? ''), signal }
     if (redirect !== undefined) {
-      if (root.kind === 'cid') await this.#sites.of(target, options)
+      if (root.kind === 'cid') await this.#parts.sites.of(target, options)
       return this.redirect(redirect, reply)
     }
     const question = {
@@ -80,10 +76,10 @@ export class Responder {
       signal
     }
     if (target.format === 'ipns-record' && root.kind !== 'cid') return this.#respondWithRecord(root, question, reply)
-    const resolution = root.kind === 'cid' ? undefined : await this.#sites.resolve(root, target, options)
+    const resolution = root.kind === 'cid' ? undefined : await this.#parts.sites.resolve(root, target, options)
     const visit = { target, headers, question, isOnlyIfCached: options.isOnlyIfCached }
     if (resolution?.own) return this.#send(await this.#ownSites.answer(resolution.own, visit), target, reply)
-    const site = await this.#sites.of(resolution ? { ...target, resolution } : target, options)
+    const site = await this.#parts.sites.of(resolution ? { ...target, resolution } : target, options)
     const result = await this.#bySpecification(target, { ...question, site })
     return this.#send({ result, policy: root.kind === 'cid' ? {} : mutable }, target, reply)
   }
@@ -96,7 +92,7 @@ export class Responder {
   /** Kubo's answer to a preflight is the same for all content. It needs no login, so it must cost no lookup. */
   async respondToOptions(reply: FastifyReply, signal: AbortSignal): Promise<void> {
     const request = { method: 'OPTIONS', path: `/ipfs/${emptyCid}`, headers: this.#headersOf(reply, 'web', false), holders: [] }
-    return send(await this.#upstream.ask(request, signal), reply)
+    return send(await this.#parts.upstream.ask(request, signal), reply)
   }
 
   async #respondWithRecord(
@@ -104,22 +100,22 @@ export class Responder {
     { method, query, headers, signal }: Omit<Question, 'site' | 'path'>,
     reply: FastifyReply
   ): Promise<void> {
-    const holders = await this.#sites.holdersOfRecord(key, { signal })
-    const own = ownRecordOf(this.#content, key)
+    const holders = await this.#parts.sites.holdersOfRecord(key, { signal })
+    const own = ownRecordOf(this.#parts.content, key)
     if (own !== undefined) {
       reply.raw.setHeader('Access-Control-Allow-Origin', '*').setHeader('X-Content-Type-Options', 'nosniff')
       reply.raw.setHeader('Content-Disposition', `attachment; filename="${key.name}.ipns-record"`)
       return sendRecord(reply, own, this.#settings)
     }
     // The Kubo that has resolved the name has its record.
-    const { self } = this.#content
+    const { self } = this.#parts.content
     const request = {
       method,
       path: `/ipns/${key.name}${query}`,
       headers: withoutOnlyIfCached(headers),
       holders: [...new Set([self, ...holders])]
     }
-    const answer = await this.#upstream.ask(request, signal)
+    const answer = await this.#parts.upstream.ask(request, signal)
     const isPrivate = this.#settings.hasUsers
     return send(answer, reply, { rawHeaders: responseHeaders(answer.rawHeaders, {}, { request: reply.request.headers, isPrivate }) })
   }
@@ -166,8 +162,8 @@ export class Responder {
     const rawHeaders = responseHeaders(isAsIs ? answer.rawHeaders : clientHeaders(answer, target), policy, audience)
     const hasBody = answer.statusCode === 200 && reply.request.method === 'GET'
     const isCar = answer.headers['content-type']?.startsWith('application/vnd.ipld.car') && target.format !== 'web'
-    if (hasBody && isCar && this.#content.hasDenyRules())
-      return send(answer, reply, { rawHeaders, filter: carFilter(cid => this.#content.isDenied(cid)) })
+    if (hasBody && isCar && this.#parts.content.hasDenyRules())
+      return send(answer, reply, { rawHeaders, filter: carFilter(cid => this.#parts.content.isDenied(cid)) })
     if (hasBody && !isAsIs && isListing(answer.headers.etag))
       return send(answer, reply, { statusCode, rawHeaders: without(rawHeaders, /^content-length$/i), filter: listingFilter(target, site) })
     return send(answer, reply, { statusCode, rawHeaders: statusCode === undefined ? rawHeaders : without(rawHeaders, /^accept-ranges$/i) })

@@ -13,6 +13,7 @@ import { begin, refuse, textErrors } from '../http/reply.ts'
 import type { Client } from './clients.ts'
 import { type IpnsAnswer, ipnsRecordType, sendRecord } from './ipns-records.ts'
 import { filterRecords, gatewayRecord, kuboRecords, type PeerRecord } from './provider-records.ts'
+import { requestUrlOf } from './request-url.ts'
 
 export interface RouterSettings {
   /** Origin at which the public reaches this gateway. Empty: the one that each request was sent to. */
@@ -148,10 +149,7 @@ export class Router {
  * Where the client has sent its request. The headers are believed from anybody, so that a reverse proxy needs no setting: whoever forges them
  * gets the only answer that has the forgery.
  */
-function originOf({ headers, socket }: IncomingMessage): URL | undefined {
-  const first = (value: string | readonly string[] = '') => String(value).split(',', 1)[0]?.trim()
-  const host = first(headers['x-forwarded-host']) || (headers.host ?? '')
-  const isSecure = (first(headers['x-forwarded-proto']) || ('encrypted' in socket ? 'https' : 'http')).toLowerCase() === 'https'
-  if (!/^([\w.-]+|\[[\da-f:.]+\])(:\d+)?$/i.test(host)) return undefined
-  return URL.parse(`${isSecure ? 'https' : 'http'}://${host}`) ?? undefined
+function originOf(request: IncomingMessage): URL | undefined {
+  const { scheme, host } = requestUrlOf(request)
+  return URL.parse(`${scheme}://${host}`) ?? undefined
 }

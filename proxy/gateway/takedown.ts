@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { Transform } from 'node:stream'
 import { varint } from 'multiformats'
 import { CID } from 'multiformats/cid'
+import { tryParse } from '../../src/errors.ts'
 import { cidFromBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { Refusal } from './refusal.ts'
@@ -58,13 +59,11 @@ export function carFilter(isDenied: (cid: Cid) => boolean): Transform {
 
 /** @returns `undefined` if `head` does not begin with a whole length and CID */
 function sectionOf(head: Buffer, isHeader: boolean): { readonly bytes: number; readonly cid?: Cid } | undefined {
-  try {
+  return tryParse(() => {
     const [length, lengthBytes] = varint.decode(head)
     const bytes = lengthBytes + length
     if (isHeader) return { bytes }
     const end = lengthBytes + CID.inspectBytes(head.subarray(lengthBytes)).size
     return end <= Math.min(bytes, head.length) ? { bytes, cid: cidFromBytes(head.subarray(lengthBytes, end)) } : undefined
-  } catch {
-    return undefined
-  }
+  })
 }

@@ -113,11 +113,7 @@ function tagOf(version: SiteVersion): string {
 }
 
 function digestOf(version: SiteVersion): string {
-  const known = digests.get(version)
-  if (known !== undefined) return known
-  const digest = hash('sha256', [version.root, ...version.path].join('/'), 'base64url').slice(0, 16)
-  digests.set(version, digest)
-  return digest
+  return digests.getOrInsertComputed(version, ({ root, path }) => hash('sha256', [root, ...path].join('/'), 'base64url').slice(0, 16))
 }
 
 function digestIn(tag: string): string {

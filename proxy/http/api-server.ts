@@ -115,9 +115,7 @@ export function openApiServer(
 class ApiServer implements OpenServer {
   readonly addresses: string[] = []
   readonly #app: FastifyInstance
-  readonly #log: Log
-  readonly #serveHttp: ApiServerParts['serveHttp']
-  readonly #onCertificate: ApiServerParts['onCertificate']
+  readonly #parts: ApiServerParts
   readonly #logRequest: ReturnType<typeof requestLog>
   readonly #service: Service
   readonly #settings: ApiServerSettings
@@ -136,9 +134,7 @@ class ApiServer implements OpenServer {
     this.#app = createApp(parts, service, settings, callers)
     this.#app.decorate(stoppingName, this.#stopping.signal)
     addRoutes(this.#app, callers)
-    this.#log = parts.log
-    this.#serveHttp = parts.serveHttp
-    this.#onCertificate = parts.onCertificate
+    this.#parts = parts
     this.#logRequest = requestLog(parts.log)
     this.#service = service
     this.#settings = settings
@@ -152,10 +148,10 @@ class ApiServer implements OpenServer {
       this.addresses.push(await listen(server, address, listenSetting, this.#settings.listen))
       this.#servers.push(server)
       // For example if there are no file descriptors left. Open connections stay.
-      server.on('error', error => this.#log.error({ err: error }, `${title} cannot accept a connection`))
+      server.on('error', error => this.#parts.log.error({ err: error }, `${title} cannot accept a connection`))
     }
-    if (this.#serveHttp !== undefined) await this.#serveTunneled(this.#serveHttp)
-    this.#log.info({ addresses: this.addresses }, `${title} open`)
+    if (this.#parts.serveHttp !== undefined) await this.#serveTunneled(this.#parts.serveHttp)
+    this.#parts.log.info({ addresses: this.addresses }, `${title} open`)
   }
 
   async #serveTunneled(serveHttp: NonNullable<ApiServerParts['serveHttp']>): Promise<void> {
@@ -183,11 +179,11 @@ class ApiServer implements OpenServer {
     const section = this.#service.section ?? this.#service.name
     let server: Server | HttpsServer
     if (certificate) {
-      const first = await readCertificate(certificate, section, this.#log)
+      const first = await readCertificate(certificate, section, this.#parts.log)
       const secure = createHttpsServer({ ...options, ...first, minVersion: 'TLSv1.2' })
-      const onChange = (pem: string): void => this.#onCertificate?.({ section, file: certificate.certFile, pem })
+      const onChange = (pem: string): void => this.#parts.onCertificate?.({ section, file: certificate.certFile, pem })
       onChange(first.cert)
-      this.#owned.use(watchCertificate(secure, certificate, { log: this.#log, section, onChange }))
+      this.#owned.use(watchCertificate(secure, certificate, { log: this.#parts.log, section, onChange }))
       server = secure
     } else {
       server = createServer(options)
@@ -198,7 +194,7 @@ class ApiServer implements OpenServer {
       this.#app.routing(request, response)
     })
     if (this.#service.acceptsConnect) acceptConnect(server, certificate ? 'secureConnection' : 'connection')
-    const otherProtocol = new RateLimitedLine(this.#log)
+    const otherProtocol = new RateLimitedLine(this.#parts.log)
     server.on('clientError', (error: ClientError, socket) => {
       const reason = protocolMismatch(error)
       if (reason !== undefined) otherProtocol.warn({ reason, setting: this.#service.listenSetting }, 'a client speaks another protocol')

@@ -4,7 +4,7 @@ import { unwatchFile, watchFile } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { Server } from 'node:https'
 import { createSecureContext } from 'node:tls'
-import { ClusterError, messageOf, reasonOf } from '../../src/errors.ts'
+import { ClusterError, messageOf, reasonOf, tryParse } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { textOfFile } from '../../src/text/encoding.ts'
 
@@ -69,14 +69,12 @@ function diagnose({ cert, key }: Certificate): string | undefined {
   }
   if (/-----BEGIN ENCRYPTED |^Proc-Type: 4,ENCRYPTED/m.test(key))
     return 'the key has a passphrase, which cannot be entered here: "openssl pkey -in KEY -out NEW-KEY" writes it without one'
-  try {
+  return tryParse(() => {
     const own = createPrivateKey(key)
     const position = chain.findIndex(one => new X509Certificate(one).checkPrivateKey(own))
     if (position > 0) return 'the certificate of this key must come first in ssl_cert_file, then those of its issuers'
     return position === -1 ? 'the key belongs to another certificate' : undefined
-  } catch {
-    return undefined
-  }
+  })
 }
 
 function isBinary(text: string): boolean {
