@@ -9,8 +9,10 @@ interface Row {
   readonly labels: Readonly<Record<string, string>>
 }
 
+type Samples = readonly (readonly [labels: Record<string, string>, value: number])[]
+
 interface SampledRow extends Row {
-  readonly read: () => readonly (readonly [labels: Record<string, string>, value: number])[]
+  readonly read: () => Samples | Promise<Samples>
 }
 
 const consensusMetrics = {
@@ -50,14 +52,7 @@ const commitBuckets = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 
 
 export function registerInternals(registry: Registry): ConsensusObserver {
   const registers = [registry]
-  for (const [name, { kind, help, labels, read }] of Object.entries(sampledMetrics)) {
-    const collect = (): void => {
-      metric.reset()
-      for (const [values, total] of read()) metric.inc(values, total)
-    }
-    const options = { name, help, labelNames: Object.keys(labels), registers, collect }
-    const metric = kind === 'gauge' ? new Gauge(options) : new Counter(options)
-  }
+  for (const [name, row] of Object.entries(sampledMetrics)) registerSampled(registry, name, row)
   const optionsOf = (name: keyof typeof consensusMetrics) => ({ name, help: consensusMetrics[name].help, registers })
   const leaderChanges = new Counter(optionsOf('flotilla_leader_changes_total'))
   const commits = new Histogram({ ...optionsOf('flotilla_commit_seconds'), buckets: commitBuckets })
@@ -66,6 +61,17 @@ export function registerInternals(registry: Registry): ConsensusObserver {
     onProposal: (outcome, elapsedMs) => (outcome === 'committed' ? commits.observe(elapsedMs / 1_000) : failures.inc()),
     onNewLeader: () => leaderChanges.inc()
   }
+}
+
+/** For totals that are counted elsewhere, and read at each scrape. A counter can only be increased, so it is reset first. */
+export function registerSampled(registry: Registry, name: string, { kind, help, labels, read }: SampledRow): void {
+  const collect = async (): Promise<void> => {
+    const samples = await read()
+    metric.reset()
+    for (const [values, total] of samples) metric.inc(values, total)
+  }
+  const options = { name, help, labelNames: Object.keys(labels), registers: [registry], collect }
+  const metric = kind === 'gauge' ? new Gauge(options) : new Counter(options)
 }
 
 function ofProcess(kind: Row['kind'], help: string, read: () => number): SampledRow {

@@ -13,7 +13,7 @@ import type { Publication } from '../../src/api/followers.ts'
 import { problemCodes, severities } from '../../src/problem-codes.ts'
 import type { Overview, Shortage } from '../../src/types.ts'
 import { GatewayMetrics } from './gateway.ts'
-import { registerInternals } from './internals.ts'
+import { registerInternals, registerSampled } from './internals.ts'
 
 export interface MetricsParts {
   readonly api: Pick<ClusterApi, 'overview' | 'shortage' | 'publications'>
@@ -234,29 +234,15 @@ export class Metrics {
     this.#unreplicated = counter('flotilla_unreplicated_pinning_calls_total')
     this.#refusedSecrets = counter('flotilla_refused_secrets_total')
     for (const port of ports) this.#refusedSecrets.inc({ door: port }, 0)
-    new Counter({
-      name: copiedBytesCounter.name,
-      help: copiedBytesCounter.help,
-      labelNames: Object.keys(copiedBytesCounter.labels),
-      registers,
-      async collect() {
-        const totals = await copiedBytes()
-        this.reset()
-        for (const [way, bytes] of Object.entries(totals)) if (bytes !== undefined) this.inc({ way }, bytes)
-      }
+    registerSampled(this.#registry, copiedBytesCounter.name, {
+      ...copiedBytesCounter,
+      kind: 'counter',
+      read: async () =>
+        Object.entries(await copiedBytes()).flatMap(([way, bytes]) => (bytes === undefined ? [] : [[{ way }, bytes] as const]))
     })
-    for (const [name, { help, read }] of Object.entries(pinCounters)) {
-      new Counter({
-        name,
-        help,
-        registers,
-        // The total is counted elsewhere. A counter can only be increased, so it is reset first.
-        collect() {
-          this.reset()
-          this.inc(read({ ...pinRequests(), repaired: repairedBlocks() }))
-        }
-      })
-    }
+    const counts = () => ({ ...pinRequests(), repaired: repairedBlocks() })
+    for (const [name, { help, read }] of Object.entries(pinCounters))
+      registerSampled(this.#registry, name, { kind: 'counter', help, labels: {}, read: () => [[{}, read(counts())]] })
   }
 
   /** A client used a command that the IPFS proxy cannot replicate. */

@@ -22,7 +22,10 @@ export interface OptionNotes extends ParamNotes {
 }
 
 /** @param read throws ClusterError `invalid` with a complete message, which names the option */
-export function option<Value>(read: (text: string) => Value, json: z.core.JSONSchema.BaseSchema = { type: 'string' }) {
+export function option<Value>(
+  read: (text: string, context: z.core.$RefinementCtx) => Value,
+  json: z.core.JSONSchema.BaseSchema = { type: 'string' }
+) {
   return z
     .string()
     .transform(read)
@@ -40,11 +43,7 @@ export function parsed<Value>(parse: (text: string) => Value, json: z.core.JSONS
       return z.NEVER
     }
   }
-  return z
-    .string()
-    .transform(read)
-    .optional()
-    .meta({ ...json })
+  return option(read, json)
 }
 
 export function text() {
@@ -82,11 +81,9 @@ const declaredOptions = new Map<QueryParam<unknown>, z.ZodType>()
 
 /** The schema of a parameter from `src/api`. */
 export function declaredOption<Value>(param: QueryParam<Value>): z.ZodOptional<z.ZodType<Value | undefined>> {
-  if (!declaredOptions.has(param)) {
-    const schema = param.choices ? oneOf(param.choices) : formatted(param)
-    declaredOptions.set(param, schema.meta({ description: param.doc.text, ...param.doc.notes }))
-  }
-  return declaredOptions.get(param) as z.ZodOptional<z.ZodType<Value>> // it was made from this parameter
+  const build = (): z.ZodType =>
+    (param.choices ? oneOf(param.choices) : formatted(param)).meta({ description: param.doc.text, ...param.doc.notes })
+  return declaredOptions.getOrInsertComputed(param, build) as z.ZodOptional<z.ZodType<Value>> // it was made from this parameter
 }
 
 function formatted<Value>({ read, schema }: TextFormat<Value>) {

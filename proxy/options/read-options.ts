@@ -95,12 +95,8 @@ const notesCache = new WeakMap<z.ZodType, OptionNotes>()
 
 export function notesOf(option: z.ZodType | undefined): OptionNotes {
   if (option === undefined) return {}
-  let notes = notesCache.get(option)
-  if (notes === undefined) {
-    notes = (option.meta() ?? {}) as OptionNotes // `meta` has what the options were given, see `kinds.ts`
-    notesCache.set(option, notes)
-  }
-  return notes
+  // `meta` has what the options were given, see `kinds.ts`.
+  return notesCache.getOrInsertComputed(option, () => (option.meta() ?? {}) as OptionNotes)
 }
 
 function textOf(query: Query, names: readonly string[]): string | undefined {

@@ -55,17 +55,13 @@ export interface ListFilter {
   readonly meta: Readonly<Record<string, string>>
 }
 
-const matches = {
+export const nameMatchers = {
   exact: (name: string, wanted: string) => name === wanted,
   iexact: (name: string, wanted: string) => name.toLowerCase() === wanted.toLowerCase(),
   partial: (name: string, wanted: string) => name.includes(wanted),
   ipartial: (name: string, wanted: string) => name.toLowerCase().includes(wanted.toLowerCase())
 } as const
-type Match = keyof typeof matches
-
-export function isMatch(match: Match, name: string, wanted: string): boolean {
-  return matches[match](name, wanted)
-}
+type Match = keyof typeof nameMatchers
 
 const limitMax = 1_000
 const defaultLimit = 10
@@ -75,7 +71,7 @@ export function readFilter(query: Query): ListFilter {
   const given = Object.keys(query).filter(key => textsIn(query, key).length > 0)
   refuseNearMiss(given, ['cid', 'name', 'match', 'status', 'before', 'after', 'limit', 'meta'])
   const [match = 'exact'] = listIn(query, 'match')
-  if (!Object.hasOwn(matches, match)) throw invalid(`match invalid: expected ${Object.keys(matches).join(', ')}`)
+  if (!Object.hasOwn(nameMatchers, match)) throw invalid(`match invalid: expected ${Object.keys(nameMatchers).join(', ')}`)
   const wanted = listIn(query, 'status')
   const unknownState = wanted.find(state => !states.some(known => known === state))
   if (unknownState !== undefined) throw invalid(`status invalid: expected some of ${states.join(', ')}`)

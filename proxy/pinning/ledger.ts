@@ -60,8 +60,15 @@ export class Ledger {
   }
 
   /** @throws ClusterError as `ClusterApi.pin` */
-  add(wantedPin: WantedPin, owner: RequestOwner): Promise<Requested> {
-    return this.#add(wantedPin, owner)
+  async add(
+    { cid, name, origins, meta }: WantedPin,
+    { user }: RequestOwner,
+    { like, replaces }: { readonly like?: PinCall; readonly replaces?: ServiceRequest['replaces'] } = {}
+  ): Promise<Requested> {
+    const key = randomBytes(8).toString('hex')
+    const call = { ...like, name, origins, metadata: meta, timestamp: this.#times.next(), service: { key, user, replaces } }
+    const pin = await this.#api.pin(cid, { ...call, sparesCustomers: true })
+    return { pin, request: requestsOf(pin).find(request => request.key === key) as PinRequest } // just added
   }
 
   /**
@@ -74,9 +81,9 @@ export class Ledger {
     const { key, replicationMin, replicationMax } = old.request
     const holders = { userAllocations: allocations, isPlacedByHand: false }
     const like = { replicationMin, replicationMax, ...holders }
-    if (cid === wantedPin.cid) return this.#add(wantedPin, owner, { like, replaces: { cid, key } })
+    if (cid === wantedPin.cid) return this.add(wantedPin, owner, { like, replaces: { cid, key } })
     const replaces = pinUpdate !== null && (await this.#isOnNoHolder(cid)) ? pinUpdate : cid
-    const added = await this.#add(wantedPin, owner, { like: { ...like, replaces }, replaces: { cid, key } })
+    const added = await this.add(wantedPin, owner, { like: { ...like, replaces }, replaces: { cid, key } })
     await this.#api.unpin(cid, { request: requestId(old.request) }).catch(ignoreNotPinned)
     return added
   }
@@ -97,17 +104,6 @@ export class Ledger {
       { code: 'unauthorized' },
       `${id} was not pinned by one of your requests: an operator of the cluster can remove it with "flotilla pin rm ${id}"`
     )
-  }
-
-  async #add(
-    { cid, name, origins, meta }: WantedPin,
-    { user }: RequestOwner,
-    { like, replaces }: { readonly like?: PinCall; readonly replaces?: ServiceRequest['replaces'] } = {}
-  ): Promise<Requested> {
-    const key = randomBytes(8).toString('hex')
-    const call = { ...like, name, origins, metadata: meta, timestamp: this.#times.next(), service: { key, user, replaces } }
-    const pin = await this.#api.pin(cid, { ...call, sparesCustomers: true })
-    return { pin, request: requestsOf(pin).find(request => request.key === key) as PinRequest } // just added
   }
 
   /** A holder that does not answer may have the pin, and may have removed the version before it. */

@@ -2,12 +2,12 @@
 
 import type { Reader } from '../../src/api/call-options.ts'
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
-import { ClusterError, ignoreNotPinned } from '../../src/errors.ts'
+import { ignoreNotPinned, refused } from '../../src/errors.ts'
 import { isServiceRequestOf, type Requested, requestsOf } from '../../src/pin-requests.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { isSameMoment, type Moment } from '../../src/text/moment.ts'
 import type { Cid, PinStatus } from '../../src/types.ts'
-import { isMatch, type ListFilter } from './client-input.ts'
+import { type ListFilter, nameMatchers } from './client-input.ts'
 import { createdOf, momentIn } from './created.ts'
 import type { RequestOwner } from './ledger.ts'
 import { stateOf } from './state.ts'
@@ -82,10 +82,7 @@ export async function pageOf(api: Api, filter: ListFilter, { owner, limits = lis
   }
   await take(batch)
   if (isTruncated && found.length === 0) {
-    throw new ClusterError(
-      { code: 'refused' },
-      `none of the ${scanned} youngest requests is one of these: ask for a cid, for an exact name, or for some before a time`
-    )
+    throw refused(`none of the ${scanned} youngest requests is one of these: ask for a cid, for an exact name, or for some before a time`)
   }
   for (;;) {
     const tied = found.slice(limit).filter(isTiedWithLast).length
@@ -126,7 +123,7 @@ async function candidates(
 function matches({ pin, request }: Requested, { name, match, meta }: ListFilter): boolean {
   return (
     pin.type === 'pin' &&
-    (name === undefined || isMatch(match, request.name, name)) &&
+    (name === undefined || nameMatchers[match](request.name, name)) &&
     Object.entries(meta).every(([key, value]) => request.meta[key] === value)
   )
 }
@@ -164,8 +161,7 @@ async function requireWholePage(
   let count = 0
   for await (const _ of await candidates(api, millisecond, owner, call)) {
     if (++count <= limits.tiedMax) continue
-    throw new ClusterError(
-      { code: 'refused' },
+    throw refused(
       `more than ${limits.tiedMax} requests have the millisecond of before, so this page would skip some: send created with all its decimals`
     )
   }

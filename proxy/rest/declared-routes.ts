@@ -11,7 +11,7 @@ import { asksForList, sendFollowed, sendLines } from '../http/reply.ts'
 import { declaredOption } from '../options/kinds.ts'
 import { lazy } from '../options/lazy-schema.ts'
 import { refuseIgnoredFields } from './ignored-fields.ts'
-import { boundedBody, readJsonBody } from './json-body.ts'
+import { boundedChunks, readJsonBody } from './json-body.ts'
 import type { RequestBody, RestCall, RestRoute } from './route.ts'
 
 type Body = JsonBody<unknown> | BinaryBody<unknown>
@@ -76,7 +76,7 @@ function describeBody(body: Body): RequestBody {
 }
 
 async function readBody(body: Body, bytes: AsyncIterable<Uint8Array>, inQuery: readonly QueryParam<unknown>[]): Promise<unknown> {
-  if (body.in === 'binary') return body.read(await boundedBody(bytes, body.limit))
+  if (body.in === 'binary') return body.read(Buffer.concat(await boundedChunks(bytes, body.limit)))
   const json = await readJsonBody(bytes, body.limit)
   refuseIgnoredFields(json, body.codec, { parameters: inQuery.map(({ name }) => name) })
   return body.codec.read(json, 'body')

@@ -9,6 +9,7 @@ import type { Reader } from '../../src/api/call-options.ts'
 import { type Change, changeToJson, cursorLineJson, endLineJson, type FeedPage } from '../../src/api/feed.ts'
 import { ClusterError, messageOf } from '../../src/errors.ts'
 import { resetConnection } from '../http/closing.ts'
+import { waitForDrain } from '../http/reader.ts'
 import { begin } from '../http/reply.ts'
 
 interface Format {
@@ -85,19 +86,14 @@ function headersOf({ type }: Format): OutgoingHttpHeaders {
 }
 
 function bytesOf(page: FeedPage, { line, encodedPages }: Format): Buffer {
-  let bytes = encodedPages.get(page)
-  if (bytes === undefined) {
+  return encodedPages.getOrInsertComputed(page, () => {
     const changes = page.items.map(change => line(textOf(change)))
-    bytes = Buffer.from(`${changes.join('')}${line(JSON.stringify(cursorLineJson.write({ kind: 'place', ...page })), page.place)}`)
-    encodedPages.set(page, bytes)
-  }
-  return bytes
+    return Buffer.from(`${changes.join('')}${line(JSON.stringify(cursorLineJson.write({ kind: 'place', ...page })), page.place)}`)
+  })
 }
 
 function textOf(change: Change): string {
-  let text = encodedChanges.get(change)
-  if (text === undefined) encodedChanges.set(change, (text = JSON.stringify(changeToJson(change))))
-  return text
+  return encodedChanges.getOrInsertComputed(change, () => JSON.stringify(changeToJson(change)))
 }
 
 /** Waits until the client has read what was written, or has disconnected. @returns `false` if it reads nothing for `stallTimeoutMs` */
@@ -105,20 +101,12 @@ async function waitUntilRead(
   response: ServerResponse,
   { reader, stallTimeoutMs }: { readonly reader: Pick<Reader, 'takenBytes'>; readonly stallTimeoutMs: number }
 ): Promise<boolean> {
-  const drained = Promise.withResolvers<true>()
-  const onDrain = () => drained.resolve(true)
-  response.on('drain', onDrain).on('close', onDrain)
-  try {
-    for (;;) {
-      const before = reader.takenBytes
-      const timeout = Promise.withResolvers<false>()
-      const timer = setTimeout(() => timeout.resolve(false), stallTimeoutMs)
-      const isDrained = await Promise.race([drained.promise, timeout.promise])
-      clearTimeout(timer)
-      if (isDrained || response.destroyed) return true
-      if (reader.takenBytes === before) return false
-    }
-  } finally {
-    response.off('drain', onDrain).off('close', onDrain)
+  const drained = waitForDrain(response).then(() => true)
+  for (;;) {
+    const before = reader.takenBytes
+    const timeout = Promise.withResolvers<false>()
+    using _timer = setTimeout(() => timeout.resolve(false), stallTimeoutMs)
+    if ((await Promise.race([drained, timeout.promise])) || response.destroyed) return true
+    if (reader.takenBytes === before) return false
   }
 }

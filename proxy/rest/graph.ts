@@ -4,12 +4,10 @@ import type { ClusterApi } from '../../src/api/cluster-api.ts'
 import type { Json } from '../../src/api/json/fields.ts'
 import { graphJson } from '../../src/api/json/monitoring.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
-import type { PeerInfo } from '../../src/types.ts'
 
 export async function graphOf(api: Pick<ClusterApi, 'id' | 'peers'>, { signal }: Abortable): Promise<Json> {
   const { id: self } = await api.id({ signal })
-  const members: PeerInfo[] = []
-  for await (const member of api.peers({ signal })) members.push(member)
+  const members = await Array.fromAsync(api.peers({ signal }))
   const reached = members.filter(({ error }) => error === '')
   // A Kubo that does not answer has no id. Clients of ipfs-cluster refuse a document with an empty id.
   const kubos = reached.flatMap(({ id, ipfs, links }) =>

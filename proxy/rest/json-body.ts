@@ -5,7 +5,7 @@ import { invalid, messageOf } from '../../src/errors.ts'
 
 /** An empty body is `{}`. @throws ClusterError `invalid` */
 export async function readJsonBody(body: AsyncIterable<Uint8Array>, { bytesMax, tooLong, isSecret }: BodyLimit): Promise<unknown> {
-  const bytes = await boundedBody(body, { bytesMax, tooLong })
+  const bytes = Buffer.concat(await boundedChunks(body, { bytesMax, tooLong }))
   try {
     return JSON.parse(new TextDecoder().decode(bytes) || '{}')
   } catch (error) {
@@ -14,7 +14,7 @@ export async function readJsonBody(body: AsyncIterable<Uint8Array>, { bytesMax, 
 }
 
 /** @throws ClusterError `invalid` */
-export async function boundedBody(body: AsyncIterable<Uint8Array>, { bytesMax, tooLong }: BodyLimit): Promise<Buffer> {
+export async function boundedChunks(body: AsyncIterable<Uint8Array>, { bytesMax, tooLong }: BodyLimit): Promise<readonly Uint8Array[]> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   // The rest of a long body is read too: leaving the loop would close the connection before the error is sent.
@@ -23,5 +23,5 @@ export async function boundedBody(body: AsyncIterable<Uint8Array>, { bytesMax, t
     if (bytes <= bytesMax) chunks.push(chunk)
   }
   if (bytes > bytesMax) throw invalid(tooLong)
-  return Buffer.concat(chunks)
+  return chunks
 }

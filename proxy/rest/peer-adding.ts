@@ -3,7 +3,7 @@
  * this route only returns the peer if it is a member.
  */
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
-import { ClusterError, invalid, tryParse } from '../../src/errors.ts'
+import { type ClusterError, invalid, refused, tryParse } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { PeerInfo } from '../../src/types.ts'
@@ -19,8 +19,7 @@ export async function memberNamedIn(
 ): Promise<PeerInfo> {
   const wanted = parsePeerId(await peerNamedIn(body))
   for await (const peer of api.peers({ signal })) if (peer.id === wanted) return peer
-  throw new ClusterError(
-    { code: 'refused' },
+  throw refused(
     `${wanted} is no member, and cannot be added from here: give its machine what "flotilla peers add" prints, for "flotilla init --join"`
   )
 }

@@ -14,7 +14,7 @@ import { begin } from '../../http/reply.ts'
 import { count, declaredOption, flag } from '../../options/kinds.ts'
 import { lazy } from '../../options/lazy-schema.ts'
 import { refuseIgnoredFields } from '../ignored-fields.ts'
-import { readJsonBody } from '../json-body.ts'
+import { boundedChunks, readJsonBody } from '../json-body.ts'
 import { type RestRoute, route } from '../route.ts'
 
 const readOptions = lazy(() =>
@@ -68,11 +68,8 @@ export const blockRoutes: readonly RestRoute[] = [
 
 /** The whole body first: if an import is cut off within a block, Kubo also drops blocks before it. */
 async function blocksOf(body: AsyncIterable<Uint8Array>): Promise<readonly Block[]> {
-  const chunks: Uint8Array[] = []
-  let bytes = 0
-  // The rest of a long body is read too: leaving the loop would close the connection before the error is sent.
-  for await (const chunk of body) if ((bytes += chunk.length) <= writtenBytesMax) chunks.push(chunk)
-  if (bytes > writtenBytesMax) throw invalid(`the body is too long: one call can store at most ${writtenBytesMax >> 20} MiB`)
+  const tooLong = `the body is too long: one call can store at most ${writtenBytesMax >> 20} MiB`
+  const chunks = await boundedChunks(body, { bytesMax: writtenBytesMax, tooLong })
   const refuseNote = (): never => {
     throw invalid('the body has a note before its end')
   }
