@@ -82,6 +82,14 @@ export function dialogFooter(box: HTMLDialogElement, cliCommand: string, submit:
   return h('div.dialog-footer', cliHint(cliCommand), cancel, submit)
 }
 
+/** Opens a dialog that only shows something. @param cliCommand the equivalent CLI command */
+export function resultDialog(title: string, content: Child, cliCommand?: string): void {
+  openDialog(title, box => {
+    const done = button('Done', () => box.close(), 'primary')
+    return [content, h('div.dialog-footer', cliCommand !== undefined && cliHint(cliCommand), done)]
+  })
+}
+
 interface FormOptions {
   readonly content: Child
   /** The equivalent CLI command. */

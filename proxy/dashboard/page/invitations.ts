@@ -2,7 +2,7 @@
 
 import { durationInWords, formatDateTime, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
 import type { ListedInvitation, MadeInvitation } from '../../../src/types.ts'
-import { actionButton, button, cliHint, codeBlock, openDialog, table, toast, tryChange } from './components.ts'
+import { actionButton, codeBlock, resultDialog, table, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
 
@@ -12,7 +12,7 @@ export async function invite(): Promise<void> {
   if (!(await tryChange(async () => (invitation = await live.client.invite({ withLine: true })))) || invitation === undefined) return
   const { line, expireAt } = invitation
   const validity = `It admits one peer until ${formatDateTime(expireAt)}.`
-  openDialog('Invite a peer', box => [
+  const content = [
     h('p.muted', 'On the new machine, with Kubo and flotilla installed, run this:'),
     codeBlock('flotilla init --join -'),
     line !== undefined && [
@@ -23,13 +23,9 @@ export async function invite(): Promise<void> {
       codeBlock(line.reveal())
     ],
     h('p.muted', 'Then start the new peer, which joins by itself:'),
-    codeBlock('flotilla daemon'),
-    h(
-      'div.dialog-footer',
-      cliHint('flotilla peers add'),
-      button('Done', () => box.close(), 'primary')
-    )
-  ])
+    codeBlock('flotilla daemon')
+  ]
+  resultDialog('Invite a peer', content, 'flotilla peers add')
 }
 
 export function invitationList(invitations: readonly ListedInvitation[], onChange: () => void): Child {

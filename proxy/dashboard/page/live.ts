@@ -377,8 +377,7 @@ class LiveState {
   }
 
   async #eventsBefore(before: string | undefined): Promise<readonly ClusterEvent[]> {
-    const events: ClusterEvent[] = []
-    for await (const event of this.#client.events({ limit: eventsMax, before })) events.push(event)
+    const events = await Array.fromAsync(this.#client.events({ limit: eventsMax, before }))
     this.hasEarlierEvents = events.length >= eventsMax
     return events.reverse()
   }

@@ -4,7 +4,7 @@ import { plannedCopiesOf } from '../../../src/status/capacity.ts'
 import { formatCount, fraction, joinNames, plural, sanitize } from '../../../src/status/format.ts'
 import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
 import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
-import { button, cliHint, errorLine, openDialog, toast, tryChange } from './components.ts'
+import { button, cliHint, errorLine, labelledChoice, openDialog, toast, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'
 import { live, type Member } from './live.ts'
 import { isDown, isUnreachable, spaceOf } from './member-state.ts'
@@ -88,7 +88,7 @@ export function changePeer(member: Member, first?: Choice): void {
     const radio = ([value, entry]: readonly [Choice, ChoiceText]) => {
       const checked = value === chosen
       const input = h('input', { type: 'radio', name: 'duty', value, checked, autofocus: checked, onchange: () => choose(value) })
-      return h('label', input, h('b', entry.title), h('small', entry.text))
+      return labelledChoice(input, entry.title, entry.text)
     }
     void show()
     return [h('div.choices', { role: 'radiogroup', 'aria-label': title }, [...choices].map(radio)), preview, formError.node, footer]

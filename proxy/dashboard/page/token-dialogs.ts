@@ -4,19 +4,8 @@ import type { CustomerRemoval, ListedToken, MadeToken, TokenEdit } from '../../.
 import { type Right, rights } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { dayMs, formatCount, formatDate, formatDateTime, plural, sanitize, someNames } from '../../../src/status/format.ts'
-import {
-  asSentence,
-  button,
-  codeBlock,
-  formDialog,
-  labelledChoice,
-  labelledField,
-  openDialog,
-  select,
-  toast,
-  tryChange
-} from './components.ts'
-import { type Child, h } from './dom.ts'
+import { asSentence, codeBlock, formDialog, labelledChoice, labelledField, resultDialog, select, toast, tryChange } from './components.ts'
+import { h } from './dom.ts'
 import { live } from './live.ts'
 import { trashHref } from './trash-filter.ts'
 
@@ -203,16 +192,6 @@ function secretDialog({ name, token, warnings = [], notes = [] }: MadeToken, rem
     codeBlock(token.reveal()),
     warnings.map(text => h('p.alarm', asSentence(sanitize(text, 600)))),
     notes.map(text => h('p.muted', asSentence(sanitize(text, 600))))
-  ])
-}
-
-function resultDialog(title: string, content: Child): void {
-  openDialog(title, box => [
-    content,
-    h(
-      'div.dialog-footer',
-      button('Done', () => box.close(), 'primary')
-    )
   ])
 }
 
