@@ -250,8 +250,7 @@ export class KeptVersions {
   }
 
   #accountOf(prefix: string): Account {
-    const account = this.#accounts.getOrInsertComputed(prefix, () => ({ prefix, versions: new Map(), removed: new Set() }))
-    return account
+    return this.#accounts.getOrInsertComputed(prefix, () => ({ prefix, versions: new Map(), removed: new Set() }))
   }
 
   #remember({ versions }: Account, link: Link): void {

@@ -11,7 +11,7 @@ import { underPrefix } from '../../../src/api/customers.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../src/api/feed.ts'
 import { pagesOf } from '../../../src/api/pin-page.ts'
 import type { TrashFilter } from '../../../src/api/trash.ts'
-import { ClusterError, isFault } from '../../../src/errors.ts'
+import { ClusterError, ignoreNotPinned } from '../../../src/errors.ts'
 import { ownRequests, type Requested, requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -204,8 +204,7 @@ export class OwnPins implements Partial<ClusterApi> {
     const shares = new WeakMap<Pin, Pin | undefined>()
     for await (const { pin: agreed, request } of this.#parts.api.requested({ ...options, name, scope: this.#scope })) {
       if (!request.name.startsWith(prefix) || hasExpired(request, this.#parts.time.passedMs())) continue
-      if (!shares.has(agreed)) shares.set(agreed, this.#shareOf(agreed))
-      const pin = shares.get(agreed)
+      const pin = shares.getOrInsertComputed(agreed, () => this.#shareOf(agreed))
       const own = pin === undefined ? [] : requestsOf(pin)
       // The owner sees its ordinary request as the base request.
       const seen = own.find(({ key }) => key === request.key) ?? own.find(({ key }) => key === '')
@@ -378,12 +377,7 @@ export class OwnPins implements Partial<ClusterApi> {
   }
 
   async #agreed(cid: Cid, { consistency, signal }: ReadOptions = {}): Promise<Pin | undefined> {
-    try {
-      return await this.#parts.api.allocation(cid, { consistency, signal })
-    } catch (error) {
-      if (isFault(error, 'not_pinned')) return undefined
-      throw error
-    }
+    return this.#parts.api.allocation(cid, { consistency, signal }).catch(ignoreNotPinned)
   }
 
   #shareOf(pin: Pin): Pin | undefined {

@@ -91,11 +91,7 @@ export class PageBuilder {
   async between(from: Cursor, to: Cursor): Promise<Page> {
     const { lists } = this.#parts
     const reads = new Map<Cid, Promise<Pin | undefined>>()
-    const read: Read = cid => {
-      const reading = reads.get(cid) ?? this.#parts.pinset.get(cid)
-      reads.set(cid, reading)
-      return reading
-    }
+    const read: Read = cid => reads.getOrInsertComputed(cid, () => this.#parts.pinset.get(cid))
     const { changed, ...pins } = await this.#pins(from.pins, to.pins, read)
     const copies = await this.#copies(from, to, read)
     const found = (await Promise.all(reads.values())).flatMap(pin => (pin ? [[pin.cid, pin] as const] : []))

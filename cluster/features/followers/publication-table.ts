@@ -5,6 +5,7 @@
  * The key is on the disk of every member, like the rest of the state. No response, log line or error contains it.
  */
 import { z } from 'zod'
+import { tryParse } from '../../../src/errors.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { isSameBytes } from '../../state/store/keys.ts'
@@ -163,9 +164,5 @@ function publicationOf(fields: unknown): AgreedPublication | undefined {
 }
 
 function listOf([root, record, sequence, signedAt, pins, bytes, waiting]: z.output<typeof listShape>): SignedList | undefined {
-  try {
-    return { root: cidFromBytes(root), record, sequence, signedAt, pins, bytes, waiting }
-  } catch {
-    return undefined
-  }
+  return tryParse(() => ({ root: cidFromBytes(root), record, sequence, signedAt, pins, bytes, waiting }))
 }

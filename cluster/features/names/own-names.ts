@@ -24,8 +24,7 @@ export class OwnNames {
   /** See `ContentApi.ownName`. */
   find(text: string): OwnName | undefined {
     const name = this.#rowOf(text)
-    if (name !== undefined && !this.#views.has(name)) this.#views.set(name, viewOf(name))
-    return name && this.#views.get(name)
+    return name && this.#views.getOrInsertComputed(name, viewOf)
   }
 
   #rowOf(text: string): AgreedName | undefined {

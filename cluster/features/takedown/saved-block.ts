@@ -6,7 +6,7 @@
 import { open, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { CID } from 'multiformats/cid'
-import { refused } from '../../../src/errors.ts'
+import { refused, tryParse } from '../../../src/errors.ts'
 import { KuboError } from '../../../src/kubo/kubo-error.ts'
 import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
 import { readBytesIfExists, syncFolder } from '../../../src/runtime/files.ts'
@@ -68,10 +68,8 @@ export class SavedBlock {
 
 /** Splits the saved file into CID and block. @returns `undefined` if a crash has cut the CID */
 function blockIn(bytes: Uint8Array): readonly [Cid, Uint8Array] | undefined {
-  try {
+  return tryParse(() => {
     const [cid, block] = CID.decodeFirst(bytes)
-    return [cidFromBytes(cid.bytes), block]
-  } catch {
-    return undefined
-  }
+    return [cidFromBytes(cid.bytes), block] as const
+  })
 }

@@ -33,14 +33,14 @@ const whyNoTrash = 'a member has a version without the trash, or etcd is full'
 
 /** The event has the author in a field of its own. */
 export function removalText({ port, count, isInTrash, ...selection }: RemovalSummary): string {
-  const what = `${were(count)} removed${port ? ` through ${portNames[port]}` : ''}${selection.by === '' ? ' without a login' : ''}`
+  const what = `${requestsWere(count)} removed${port ? ` through ${portNames[port]}` : ''}${selection.by === '' ? ' without a login' : ''}`
   const them = count === 1 ? 'it' : 'them'
   return isInTrash ? `${what}: "${restoreCommand(selection)}" restores ${them}` : `${what}, and cannot be restored: ${whyNoTrash}`
 }
 
 /** @param lost those that are not in the trash */
 export function otherRemovalsText({ count, lost }: { readonly count: number; readonly lost: number }): string {
-  const what = `${were(count)} removed by more authors than the events can name`
+  const what = `${requestsWere(count)} removed by more authors than the events can name`
   return lost === 0 ? `${what}: "flotilla trash ls" lists them` : `${what}, and ${lost} of them cannot be restored: ${whyNoTrash}`
 }
 
@@ -54,7 +54,7 @@ export function massRemovalProblem({ by, key, since, until, requests, held }: Ma
     return detected(
       'mass-removal',
       attributes,
-      `At least ${were(requests)} removed and ${requests === 1 ? 'is' : 'are'} not in the trash: ${whyNoTrash}`,
+      `At least ${requestsWere(requests)} removed and ${requests === 1 ? 'is' : 'are'} not in the trash: ${whyNoTrash}`,
       `If that was a mistake, ${stopCollections}`,
       'Then import a backup',
       'For the authors, see "flotilla events"'
@@ -88,6 +88,7 @@ function escapedShellWord(text: string): string {
   return `$'${text.replace(/['"@<>\\\p{C}]/gu, escaped)}'`
 }
 
-function were(requests: number): string {
+/** Such as `2 pin requests were`. */
+export function requestsWere(requests: number): string {
   return `${counted(requests, 'pin request')} ${requests === 1 ? 'was' : 'were'}`
 }

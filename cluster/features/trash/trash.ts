@@ -18,6 +18,7 @@ import { encodeOperation } from '../../state/operations.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { keyText } from '../../state/store/keys.ts'
 import { authorOfRemoval, cidOfRow, pinOfRow, removedAt, stampBytes, type TrashEdit, type TrashRow } from '../../state/tables/trash.ts'
+import { requestsWere } from './removal-texts.ts'
 import type { LookupOptions } from './restored-content.ts'
 
 export interface TrashParts {
@@ -128,7 +129,7 @@ export class Trash {
         }
       }
     } finally {
-      if (restored > 0) emit('pins restored', `${countOf(restored)} restored from the trash`, { author })
+      if (restored > 0) emit('pins restored', `${requestsWere(restored)} restored from the trash`, { author })
     }
   }
 
@@ -175,7 +176,7 @@ export class Trash {
       }
       if (purged === 0) yield purged
     } finally {
-      if (purged > 0) this.#parts.emit('trash emptied', `${countOf(purged)} purged from the trash`, { author })
+      if (purged > 0) this.#parts.emit('trash emptied', `${requestsWere(purged)} purged from the trash`, { author })
     }
   }
 
@@ -187,11 +188,7 @@ export class Trash {
     const { pinset } = this.#parts
     if (pinset.trashCounts.held === 0) return
     const rows = (await Promise.all(cids.map(cid => pinset.trash.held(cid)))).flat().filter(row => containsDenied(pinOfRow(row)))
-    for await (const batch of batches(rows, editsMax))
-      await this.#propose(
-        batch.map(({ id }) => ({ id, change: 'release', deniedCid })),
-        { signal }
-      )
+    await this.#editAll(rows, ({ id }) => ({ id, change: 'release', deniedCid }), { signal })
   }
 
   /** If a change cannot be agreed now, the next run tries again. */
@@ -202,11 +199,7 @@ export class Trash {
     try {
       if (pinset.trashCounts.rows === 0) return
       await this.#purge(this.#rows({ until: nowMs - trashKeepMs }), { signal })
-      for await (const ids of batches(pinset.trash.due(nowMs), editsMax))
-        await this.#propose(
-          ids.map(id => ({ id, change: 'release' })),
-          { signal }
-        )
+      await this.#editAll(pinset.trash.due(nowMs), id => ({ id, change: 'release' }), { signal })
       await this.#purge(this.#surplus(nowMs), { signal })
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
@@ -237,12 +230,12 @@ export class Trash {
     this.#surplusRestsUntilMs = nowMs + surplusRestMs
   }
 
-  async #purge(rows: AsyncIterable<TrashRow>, options: Abortable): Promise<void> {
-    for await (const batch of batches(rows, editsMax))
-      await this.#propose(
-        batch.map(({ id }) => ({ id, change: 'all' })),
-        options
-      )
+  #purge(rows: AsyncIterable<TrashRow>, options: Abortable): Promise<void> {
+    return this.#editAll(rows, ({ id }) => ({ id, change: 'all' }), options)
+  }
+
+  async #editAll<Item>(items: AsyncIterable<Item> | Iterable<Item>, editOf: (item: Item) => TrashEdit, options: Abortable): Promise<void> {
+    for await (const batch of batches(items, editsMax)) await this.#propose(batch.map(editOf), options)
   }
 
   async #propose(edits: readonly TrashEdit[], { signal }: Abortable): Promise<void> {
@@ -324,10 +317,6 @@ function capFor(counts: readonly number[], total: number): number {
     left -= count
   }
   return total
-}
-
-function countOf(requests: number): string {
-  return requests === 1 ? '1 pin request was' : `${requests} pin requests were`
 }
 
 /** An operator who names an owner has the scope of that owner too. */

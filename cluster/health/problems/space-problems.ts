@@ -26,14 +26,11 @@ export function fullKubo({ id, name }: Pick<PeerHealth, 'id' | 'name'>, report: 
       'kubo-full',
       ofPeer(id, 'act'),
       `${name}: its Kubo is full (Datastore.StorageMax), so it gets no new pins, except those that are on every peer`,
-      ...adviceForGarbage(report),
-      adviceForLimit(report),
-      ...adviceForPins,
-      ...adviceForHeld(report),
+      ...adviceForSpace(report, adviceForLimit(report)),
       ...adviceForCount(report)
     )
   const what = `${name}: the disk of its Kubo is full, ${formatSize(diskBytes)} are left, so it takes no new pins`
-  const advice = [...adviceForGarbage(report), adviceForDisk, ...adviceForPins, ...adviceForHeld(report), adviceForOtherDisk]
+  const advice = [...adviceForSpace(report, adviceForDisk), adviceForOtherDisk]
   return detected('kubo-full', ofPeer(id, 'act', { free_bytes: diskBytes }), what, ...advice)
 }
 
@@ -68,10 +65,7 @@ export const nearlyFullKubo: PeerCheck = ({ id, name, freeBytes }, report) => {
     'kubo-nearly-full',
     details,
     what,
-    ...adviceForGarbage(report),
-    isDiskSmaller ? adviceForDisk : adviceForLimit(report),
-    ...adviceForPins,
-    ...adviceForHeld(report),
+    ...adviceForSpace(report, isDiskSmaller ? adviceForDisk : adviceForLimit(report)),
     ...(isDiskSmaller ? [] : adviceForCount(report)),
     whereMovesStop({ freeBytes, maxBytes, totalBytes })
   )
@@ -83,10 +77,7 @@ function failedWrite(code: ProblemCode, details: ReturnType<typeof ofPeer>, name
     details,
     `${name}: its Kubo has about as much as when a write failed for lack of space, although the disk of $IPFS_PATH had free bytes`,
     'Run "df" and "df -i" on the folder of its blocks: they may be on another disk, or have used up the inodes or a quota',
-    ...adviceForGarbage(report),
-    adviceForDisk,
-    ...adviceForPins,
-    ...adviceForHeld(report),
+    ...adviceForSpace(report, adviceForDisk),
     'This ends once Kubo has stored more than before, or the peer is restarted'
   )
 }
@@ -109,13 +100,12 @@ function adviceForSmallFiles(report: Report): readonly string[] {
     report.scarcity?.resource === 'inodes'
       ? 'Each block takes an inode, which "df -i" shows'
       : 'Each block takes at least 4 KiB, which "df" shows and Kubo does not count'
-  return [
-    cause,
-    ...adviceForGarbage(report),
-    'If a collection frees too little, enlarge the disk',
-    ...adviceForPins,
-    ...adviceForHeld(report)
-  ]
+  return [cause, ...adviceForSpace(report, 'If a collection frees too little, enlarge the disk')]
+}
+
+/** The ways to get space, in the order in which to try them. @param enlarge how to raise the limit that has been reached */
+function adviceForSpace(report: Report, enlarge: string): readonly string[] {
+  return [...adviceForGarbage(report), enlarge, ...adviceForPins, ...adviceForHeld(report)]
 }
 
 function adviceForLimit(report: Report): string {

@@ -98,21 +98,11 @@ export class Subscription {
 
   /** Reports that this follower holds nothing any more. Otherwise its copies would count for an hour, and be replaced only after days. */
   async leave({ signal }: Abortable): Promise<void> {
-    const { follow, calls, chosen, kuboId } = this.#parts
+    const { calls } = this.#parts
     // A list that is followed by its domain may have addresses only in the list itself.
     if (this.#addresses().length === 0) await this.restore({ signal })
     const held = { complete: new Uint8Array(), fetching: new Uint8Array() }
-    const report = encodeFollowerReport(chosen.signer, {
-      ipns: follow().ipns,
-      number: this.#nextNumber(),
-      kuboId: kuboId(),
-      space: 0,
-      headroom: 0,
-      heldHash: hashOfHeld(held),
-      held,
-      answer: null,
-      copiesOf: null
-    })
+    const report = this.#signed({ space: 0, headroom: 0, heldHash: hashOfHeld(held), held, answer: null, copiesOf: null })
     await Promise.allSettled(this.#addresses().map(address => calls.send(address, report, { signal })))
   }
 
@@ -148,16 +138,13 @@ export class Subscription {
 
   /** Sends the report. If the publisher asks for the held pins, or sends a challenge, further calls answer that at once. */
   async #exchange(address: string, { copiesOf, signal }: { readonly copiesOf?: Cid | undefined } & Abortable): Promise<Reply> {
-    const { follow, calls, chosen, kuboId } = this.#parts
+    const { calls } = this.#parts
     let reply: Reply | undefined
     let answer: Answer | null = null
     let isAsked = false
     for (let call = 0; call < 4; call++) {
       const held = this.#held()
-      const report = encodeFollowerReport(chosen.signer, {
-        ipns: follow().ipns,
-        number: this.#nextNumber(),
-        kuboId: kuboId(),
+      const report = this.#signed({
         answer,
         ...this.#parts.capacity(),
         heldHash: hashOfHeld(held),
@@ -179,9 +166,11 @@ export class Subscription {
     return [...new Set([...this.#parts.follow().addresses, ...(this.#list?.addresses ?? [])])]
   }
 
-  #nextNumber(): number {
+  /** Completes a report with what identifies it, and signs it. */
+  #signed(report: Omit<Report, 'ipns' | 'number' | 'kuboId'>): Uint8Array {
+    const { follow, chosen, kuboId } = this.#parts
     this.#number = Math.max(this.#number + 1, this.#parts.clock.wallMs())
-    return this.#number
+    return encodeFollowerReport(chosen.signer, { ...report, ipns: follow().ipns, number: this.#number, kuboId: kuboId() })
   }
 
   /** The held pins are cached, because sorting a million keys takes a second. */
