@@ -1,5 +1,4 @@
 /** Lets a request in once its client may have a slot, answers it if not, and reports it to the metrics. */
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import { type Clock, systemClock } from '../../src/runtime/clock.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -50,7 +49,7 @@ export class GatewayThrottle implements Disposable {
     // Another member's gateway may get this request as a fallback, and trust this peer. It must not get what the client has claimed.
     request.headers['x-forwarded-for'] = client.address
     if (client.isUndeclaredProxy && client.isLocal) this.#warnOfProxy(client)
-    const done = whenDone(request, response)
+    const done = new Promise<void>(resolve => (request.socket.destroyed ? resolve() : response.once('close', resolve)))
     const meter = this.#metrics?.beginRequest()
     if (meter !== undefined) {
       onAnswer(response, answer => meter.onAnswer(answer))
@@ -89,15 +88,4 @@ export class GatewayThrottle implements Disposable {
     const reason = 'it sends X-Forwarded-For: if it is your reverse proxy, add it to api.gateway.trusted_proxies'
     this.#undeclaredProxies.warn({ address, reason }, 'the gateway cannot tell the clients behind an address apart')
   }
-}
-
-/** A pipelined response gets its socket when those before it have ended. If the client leaves earlier, older versions of Node emit no `close` for it. */
-function whenDone({ socket }: IncomingMessage, response: ServerResponse): Promise<void> {
-  if (socket.destroyed) return Promise.resolve()
-  return new Promise(resolve => {
-    response.once('close', resolve)
-    if (response.socket !== null) return
-    socket.setMaxListeners(0).once('close', resolve)
-    response.once('socket', () => socket.off('close', resolve))
-  })
 }

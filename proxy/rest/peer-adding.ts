@@ -3,13 +3,15 @@
  * this route only returns the peer if it is a member.
  */
 import type { ClusterApi } from '../../src/api/cluster-api.ts'
-import { type ClusterError, invalid, refused, tryParse } from '../../src/errors.ts'
+import { invalid, refused, tryParse } from '../../src/errors.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { parsePeerId } from '../../src/text/codec.ts'
 import type { PeerInfo } from '../../src/types.ts'
+import { boundedChunks } from './json-body.ts'
 
 /** A peer id needs about sixty bytes. */
 const bodyBytesMax = 4_096
+const unreadable = 'error decoding request body: expected {"peer_id":"12D3Koo…"}'
 
 /** @throws ClusterError `invalid`; `refused` if the peer is not a member */
 export async function memberNamedIn(
@@ -25,18 +27,8 @@ export async function memberNamedIn(
 }
 
 async function peerNamedIn(body: AsyncIterable<Uint8Array>): Promise<string> {
-  const chunks: Uint8Array[] = []
-  let length = 0
-  for await (const chunk of body) {
-    length += chunk.length
-    if (length > bodyBytesMax) throw unreadable()
-    chunks.push(chunk)
-  }
+  const chunks = await boundedChunks(body, { bytesMax: bodyBytesMax, tooLong: unreadable })
   const peer = tryParse((): unknown => JSON.parse(Buffer.concat(chunks).toString()).peer_id)
   if (typeof peer === 'string') return peer
-  throw unreadable()
-}
-
-function unreadable(): ClusterError {
-  return invalid('error decoding request body: expected {"peer_id":"12D3Koo…"}')
+  throw invalid(unreadable)
 }

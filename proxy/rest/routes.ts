@@ -1,11 +1,9 @@
 /** All routes of the REST API except `POST /add`. Each parses its options and makes one call. Decisions belong behind `ClusterApi`. */
 
 import type { FastifyInstance } from 'fastify'
-import type { Caller } from '../../src/api/cluster-api.ts'
 import { errorToJson } from '../../src/api/json/fault.ts'
 import type { Json } from '../../src/api/json/fields.ts'
-import { allows, type Right } from '../../src/api/rights.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { requireRight } from '../../src/api/rights.ts'
 import type { RequestCallers } from '../http/callers.ts'
 import { addPath, type Handler, type Method, withRawBodies } from '../http/paths.ts'
 import { type ErrorForm, restErrors, sendEmpty, sendJson } from '../http/reply.ts'
@@ -57,6 +55,7 @@ export function addRoutes(
     ({ method, path, right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>
     async (call, reply) => {
       const caller = right === null ? undefined : await callers.of(reply.request.raw, api)
+      // The cluster's own check comes only with the call, after the body has been read.
       if (caller !== undefined && right !== null) requireRight(caller, right)
       const { author: { name } = { name: '' }, may = 'administer', prefix = '', allowance } = caller ?? {}
       const schema = query && schemaOf(query)
@@ -95,13 +94,4 @@ const wrongPortErrors: ErrorForm = {
     const details = 'This is the REST API: the pinning service has another port, by default 9097'
     return `${JSON.stringify({ ...errorToJson(status, `${message}. ${details}`), error: { reason: 'WRONG_PORT', details } })}\n`
   }
-}
-
-/** Refuses a request before anything is read or sent; the cluster's own check comes only with the call. @throws ClusterError `unauthorized` */
-export function requireRight({ author, may }: Pick<Caller, 'author' | 'may'>, right: Right): void {
-  if (allows(may, right)) return
-  throw new ClusterError(
-    { code: 'unauthorized', isKnown: true },
-    `the token ${author.name} may ${may}, and this needs the right to ${right}`
-  )
 }

@@ -7,7 +7,7 @@ import type { TokenScope } from '../../../src/api/call-options.ts'
 import type { Access, Caller, ClusterApi } from '../../../src/api/cluster-api.ts'
 import type { PinCall, UnpinCall } from '../../../src/api/core.ts'
 import type { TokenAllowance } from '../../../src/api/customers.ts'
-import { allows, type Right } from '../../../src/api/rights.ts'
+import { allows, type Right, requireRight } from '../../../src/api/rights.ts'
 import { ClusterError, expiredTokenOf, messageOf } from '../../../src/errors.ts'
 import type { AgreedPolicy } from '../../../src/policy.ts'
 import { formatTime } from '../../../src/text/time.ts'
@@ -177,18 +177,11 @@ interface Restrictions {
 
 /** `api` with the checks that the declarations of its calls ask for. */
 function restricted(api: ClusterApi, { author, may, current }: Restrictions): ClusterApi {
-  const requireRight = (own: Right, needed: Right) => {
-    if (allows(own, needed)) return
-    throw new ClusterError(
-      { code: 'unauthorized', isKnown: true },
-      `the token ${author.name} may ${own}, and this needs the right to ${needed}`
-    )
-  }
   return intercepted((name, declared, given) => {
     const { right, isSigned, takesRight, isEndless, hasEndlessInput } = declared
-    const requireValid = () => requireRight(current?.().may ?? may, right)
+    const requireValid = () => requireRight({ author, may: current?.().may ?? may }, right)
     // A change can come long after its request was authenticated, as at the end of an upload.
-    if (right === 'read' || isRollback(given[1])) requireRight(may, right)
+    if (right === 'read' || isRollback(given[1])) requireRight({ author, may }, right)
     else requireValid()
     let args = given
     if (isSigned) args = withOptions(declared, args, options => ({ ...options, author }))
