@@ -72,12 +72,14 @@ export function endWithUnreadBody(request: IncomingMessage, response: ServerResp
   const isLong = request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > shortBytesMax
   if (response.socket === null || request.complete || !(isLong || request.readableDidRead)) return
   response.setHeader('Connection', 'close')
-  lingerAfterResponse(request)
+  lingerAfterResponse(request, response.socket)
 }
 
-/** For a response with `Connection: close`. If the request is still arriving when that has been sent, the close is a lingering one. */
-export function lingerAfterResponse(request: IncomingMessage): void {
-  const { socket } = request
+/**
+ * For a response with `Connection: close`. If the request is still arriving when that has been sent, the close is a lingering one.
+ * @param socket is given separately, because Node takes it from a request whose reader has stopped early
+ */
+export function lingerAfterResponse(request: IncomingMessage, socket: Socket): void {
   const { destroySoon } = socket
   // A stream between members has no such method, and Node only ends it.
   if (destroySoon === undefined) return

@@ -67,7 +67,7 @@ export class ResponseWriter {
     if (this.#mustClose()) response.shouldKeepAlive = false
     // Node would add `Connection: keep-alive`, which HTTP/1.1 implies.
     if (response.shouldKeepAlive && httpVersion === '1.1') response.removeHeader('Connection')
-    else lingerAfterResponse(response.req)
+    else lingerAfterResponse(response.req, this.#socket)
     // The head leaves in one packet with whatever is written in this tick.
     response.cork()
     process.nextTick(() => this.#uncork())
