@@ -8,6 +8,7 @@ import type { Pin } from '../../src/types.ts'
 import { hourMs, peerNumbers } from './cluster.ts'
 import { cidOf, fileOf } from './node.ts'
 import {
+  broken,
   customers,
   domains,
   type File,
@@ -17,7 +18,8 @@ import {
   type Party,
   prefixOf,
   type Reference,
-  type Request
+  type Request,
+  sizes
 } from './reference.ts'
 import { describe, metaText, type World } from './world.ts'
 
@@ -190,11 +192,23 @@ function usage(hasBytes: (limits: { readonly bytesMax?: number | null }) => bool
     async read(world, who) {
       const tokens =
         who === operator ? await world.rest(who, client => client.tokens()) : [await world.rest(who, client => client.caller())]
-      return tokens.filter(({ prefix }) => prefix !== '').map(line)
+      return tokens.filter(({ prefix }) => prefix !== '').map(token => line({ ...token, bytes: withoutKeptVersions(world.model, token) }))
     },
     expected: (model, who) =>
       (who === operator ? customers : [who]).map(one => line({ prefix: prefixOf(one), ...model.usage(one), ...model.limits[one] }))
   }
+}
+
+/** A peer may still know from an earlier sequence that a removed file waits for the broken one. Its copy then counts for its former owner. */
+function withoutKeptVersions(model: Reference, { prefix, bytes }: Partial<TokenAllowance> & { readonly prefix: string }) {
+  const owner = customers.find(one => prefixOf(one) === prefix)
+  if (owner === undefined || model.seenBy(owner, broken).length === 0) return bytes
+  const waiting = files.filter(file => model.isAwaitingSuccessor(file) && model.seenBy(owner, file).length === 0)
+  const own = model.usage(owner).bytes
+  // The known size of the broken file is below the kB that are compared.
+  const kBs = (size: number) => Math.floor(size / 1_000)
+  const possible = waiting.reduce((sums, file) => sums.flatMap(sum => [sum, sum + sizes[file]]), [own])
+  return possible.map(kBs).includes(kBs(bytes ?? Number.NaN)) ? own : bytes
 }
 
 function published({ published, requests }: Reference): readonly Request[] {
