@@ -200,7 +200,7 @@ function usage(hasBytes: (limits: { readonly bytesMax?: number | null }) => bool
 }
 
 /** A peer may still know from an earlier sequence that a removed file waits for the broken one. Its copy then counts for its former owner. */
-function withoutKeptVersions(model: Reference, { prefix, bytes }: Partial<TokenAllowance> & { readonly prefix: string }) {
+function withoutKeptVersions(model: Reference, { prefix, bytes = null }: Partial<TokenAllowance> & { readonly prefix: string }) {
   const owner = customers.find(one => prefixOf(one) === prefix)
   if (owner === undefined || model.seenBy(owner, broken).length === 0) return bytes
   const waiting = files.filter(file => model.isAwaitingSuccessor(file) && model.seenBy(owner, file).length === 0)
