@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect, isIP, type Socket } from 'node:net'
 import { ClusterError, messageOf } from '../errors.ts'
 import { requestOnce } from '../request-once.ts'
-import { type OnBytes, readsInto } from '../runtime/chunks.ts'
+import { type OnBytes, readsChunks, readsInto } from '../runtime/chunks.ts'
 import { type Abortable, AbortScope } from '../runtime/lifetime.ts'
 import { socketAddressOf, urlOf } from '../text/address.ts'
 import type { Cid } from '../types.ts'
@@ -19,11 +19,11 @@ export async function connectToGateway(address: string, { onBytes, signal }: { r
   const target = socketAddressOf(address)
   const options = {
     ...target,
-    ...(onBytes && { onread: readsInto(onBytes) }),
+    onread: onBytes ? readsInto(onBytes) : readsChunks(() => socket),
     ...('host' in target && !isIP(target.host) && { servername: target.host })
   }
   using limit = new AbortScope([signal], { ms: connectMs })
-  const socket = target.tls ? process.getBuiltinModule('node:tls').connect(options) : connect(options)
+  const socket: Socket = target.tls ? process.getBuiltinModule('node:tls').connect(options) : connect(options)
   socket.on('error', () => {})
   try {
     await once(socket, target.tls ? 'secureConnect' : 'connect', { signal: limit.signal })

@@ -4,37 +4,36 @@
  * what must outlive the read is copied into a chunk that is used again.
  */
 import type { OnReadOpts } from 'node:net'
+import type { Readable } from 'node:stream'
 
 /** Half of this costs a fifth more processor time, twice this saves little. A client that has stopped reading holds one or two chunks. */
 export const chunkBytes = 256 << 10
 /** Fewer bytes are copied into a buffer of their own size. */
 const pooledBytesMin = 16 << 10
-const sparesMax = 16
+/** Buffers have a multiple of this size. Smaller blocks get none. */
+const stepBytes = 64 << 10
+const spareBytesMax = 10 << 20
 
-/** Buffers for blocks have a multiple of this size. Smaller blocks get none. */
-const blockStepBytes = 64 << 10
-const spareBlockBytesMax = 6 << 20
-
+/** The oldest comes first. */
 const spares: Buffer[] = []
-const spareBlocks: Buffer[] = []
+let spareBytes = 0
 /** The buffers of the chunks that were handed out, by their memory. */
 const lent = new WeakMap<ArrayBufferLike, Buffer>()
 let readBuffer: Buffer | undefined
 
 /** Takes what a connection has received, in place of `data` events. `bytes` are valid only during the call. */
-export type OnBytes = (bytes: Buffer) => void
+export type OnBytes = (bytes: Buffer) => unknown
 
-/** The option `onread` of a socket. */
+/** The option `onread` of a socket. If `onBytes` returns `false`, the socket reads no more until it is read from or resumed. */
 export function readsInto(onBytes: OnBytes): OnReadOpts {
   // Leaves room for a header, so that what was read fits into one chunk with it.
   const buffer = (readBuffer ??= Buffer.allocUnsafeSlow(chunkBytes - 16))
-  return {
-    buffer,
-    callback(length) {
-      onBytes(buffer.subarray(0, length))
-      return true
-    }
-  }
+  return { buffer, callback: length => onBytes(buffer.subarray(0, length)) !== false }
+}
+
+/** The option `onread` of a socket that is read as a stream. Its reader may {@link recycle} the chunks. */
+export function readsChunks(socket: () => Readable): OnReadOpts {
+  return readsInto(bytes => socket().push(joined([bytes], bytes.length)))
 }
 
 /** Copies pieces into chunks. A chunk belongs to its receiver, which may {@link recycle} it. */
@@ -49,7 +48,7 @@ export class ChunkWriter {
 
   write(bytes: Buffer): void {
     for (let at = 0; at < bytes.length;) {
-      this.#buffer ??= spares.pop() ?? Buffer.allocUnsafeSlow(chunkBytes)
+      this.#buffer ??= blockBuffer(chunkBytes)
       const copied = bytes.copy(this.#buffer, this.#length, at)
       at += copied
       this.#length += copied
@@ -64,10 +63,9 @@ export class ChunkWriter {
     let chunk = buffer.subarray(0, this.#length)
     this.#buffer = undefined
     this.#length = 0
-    if (chunk.length >= pooledBytesMin) lent.set(buffer.buffer, buffer)
-    else {
+    if (chunk.length < pooledBytesMin) {
       chunk = Buffer.from(chunk)
-      keep(buffer)
+      recycle(buffer)
     }
     this.#onChunk(chunk)
   }
@@ -75,10 +73,11 @@ export class ChunkWriter {
 
 /** Memory for a block, not cleared. It belongs to the caller, who may {@link recycle} it. */
 export function blockBuffer(length: number): Buffer {
-  if (length < blockStepBytes) return Buffer.allocUnsafe(length)
-  const size = Math.ceil(length / blockStepBytes) * blockStepBytes
-  const at = spareBlocks.findLastIndex(spare => spare.length === size)
-  const [buffer = Buffer.allocUnsafeSlow(size)] = at === -1 ? [] : spareBlocks.splice(at, 1)
+  if (length < stepBytes) return Buffer.allocUnsafe(length)
+  const size = Math.ceil(length / stepBytes) * stepBytes
+  const at = spares.findLastIndex(spare => spare.length === size)
+  if (at !== -1) spareBytes -= size
+  const [buffer = Buffer.allocUnsafeSlow(size)] = at === -1 ? [] : spares.splice(at, 1)
   lent.set(buffer.buffer, buffer)
   return buffer.subarray(0, length)
 }
@@ -86,7 +85,7 @@ export function blockBuffer(length: number): Buffer {
 /** As `Buffer.concat`. The result belongs to the caller, who may {@link recycle} it. */
 export function joined(pieces: readonly Buffer[], length: number): Buffer {
   if (length < pooledBytesMin) return Buffer.concat(pieces, length)
-  const buffer = blockBuffer(Math.max(length, blockStepBytes))
+  const buffer = blockBuffer(Math.max(length, stepBytes))
   let at = 0
   for (const piece of pieces) {
     buffer.set(piece, at)
@@ -100,14 +99,7 @@ export function recycle(chunk: Uint8Array): void {
   const buffer = lent.get(chunk.buffer)
   if (buffer === undefined) return
   lent.delete(chunk.buffer)
-  keep(buffer)
-}
-
-function keep(buffer: Buffer): void {
-  if (buffer.length === chunkBytes) {
-    if (spares.length < sparesMax) spares.push(buffer)
-    return
-  }
-  spareBlocks.push(buffer)
-  while (spareBlocks.reduce((sum, { length }) => sum + length, 0) > spareBlockBytesMax) spareBlocks.shift()
+  spares.push(buffer)
+  spareBytes += buffer.length
+  while (spareBytes > spareBytesMax) spareBytes -= spares.shift()?.length ?? 0
 }

@@ -1,7 +1,7 @@
 /** One HTTP request and its response, on a connection of `http-connections.ts`. The response is read no faster than it is used. */
 import type { Duplex } from 'node:stream'
 import type { Dispatcher } from 'undici'
-import { joined } from './chunks.ts'
+import { chunkBytes, joined, recycle } from './chunks.ts'
 
 export interface HttpRequest {
   readonly method: string
@@ -33,8 +33,6 @@ export interface HttpConnection {
 /** A line that is no chunk size. It makes the reader of a chunked body fail. */
 export const brokenChunk = 'x\r\n'
 
-/** The connection is paused once this much waits for a reader that is busy. */
-const waitingBytesMax = 64 << 10
 /** One object for all calls, because creating an error takes longer than a small call. */
 const disposed = new Error('the response is no longer needed')
 
@@ -53,6 +51,8 @@ export class HttpCall implements Disposable {
   #head: ResponseHead | undefined
   #pieces: Buffer[] = []
   #waitingBytes = 0
+  /** A piece of the last read of the socket that {@link take} has copied from. */
+  #lastTaken: Buffer | undefined
   #outcome: 'complete' | { readonly error: unknown } | undefined
   /** Exists while a reader waits. */
   #changed: PromiseWithResolvers<void> | undefined
@@ -106,6 +106,11 @@ export class HttpCall implements Disposable {
   take(): Buffer | undefined {
     // A single piece is copied too, because it shares its memory with bytes that are not parsed yet.
     const bytes = this.#pieces.length > 0 ? joined(this.#pieces, this.#waitingBytes) : undefined
+    for (const piece of this.#pieces) {
+      // undici is done with a read once the body goes on in the next one. Until then it may refer to the read, for example for a trailer.
+      if (this.#lastTaken && this.#lastTaken.buffer !== piece.buffer) recycle(this.#lastTaken)
+      this.#lastTaken = piece
+    }
     this.#pieces = []
     this.#waitingBytes = 0
     return bytes
@@ -180,7 +185,8 @@ export class HttpCall implements Disposable {
         if (bytes.length === 0) return
         this.#pieces.push(bytes)
         this.#waitingBytes += bytes.length
-        if (this.#waitingBytes > waitingBytesMax) controller.pause()
+        // One read of the socket has less, so only a busy reader pauses the connection.
+        if (this.#waitingBytes >= chunkBytes) controller.pause()
         this.#wake()
       },
       onResponseEnd: ({ rawTrailers }) => {

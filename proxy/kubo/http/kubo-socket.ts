@@ -4,6 +4,7 @@
  * class 12 of 30 responses to failed uploads of 0.4 MB got lost, and all at 8 MB.
  */
 import { Socket } from 'node:net'
+import { readsChunks } from '../../../src/runtime/chunks.ts'
 import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
 
 export type KuboTarget = { readonly host: string; readonly port: number } | { readonly path: string }
@@ -17,7 +18,7 @@ export class KuboSocket extends Socket {
   #failure: Error | null = null
 
   static open(target: KuboTarget): KuboSocket {
-    const socket = new KuboSocket()
+    const socket: KuboSocket = new KuboSocket({ onread: readsChunks(() => socket) })
     socket.setNoDelay(true)
     closeWhenDead(socket.connect(target))
     return socket
