@@ -1,6 +1,6 @@
 /** Counts the blocks that a backup or a restore moves, limits their rate, and estimates the time that is left. */
 import { decode } from '@ipld/dag-pb'
-import { blockCid, partsOf } from '../../src/blocks/cids.ts'
+import { blockCid, dagPbCodec, partsOf } from '../../src/blocks/cids.ts'
 import type { Block, FoundBlock, WantedBlock } from '../../src/blocks/types.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { estimateAfterMs, timeLeftMs } from '../../src/runtime/estimates.ts'
@@ -8,7 +8,6 @@ import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Cid } from '../../src/types.ts'
 import { estimateTexts, sizeOrDash } from '../output.ts'
 
-const dagPb = 0x70
 /** What a pause saves up for a burst, and what may be owed without a wait. */
 const burstMs = 100
 
@@ -38,7 +37,7 @@ export class Meter {
     this.bytes += bytes.length
     const open = this.#open.get(root)
     if (open !== undefined) open.left = Math.max(0, open.left - bytes.length)
-    else if (links.length > 0 && cid === blockCid(root) && partsOf(cid).codec === dagPb) {
+    else if (links.length > 0 && cid === blockCid(root) && partsOf(cid).codec === dagPbCodec) {
       const size = decode(bytes).Links.reduce((sum, { Tsize = 0 }) => sum + Tsize, 0)
       this.#open.set(root, { left: size })
     }

@@ -8,7 +8,7 @@ import { hash } from 'node:crypto'
 import { encode } from 'cborg'
 import { z } from 'zod'
 import { carHeader, cborLink, readCar } from '../../src/blocks/car.ts'
-import { blockCid, blockCidOf, partsOf, rawCid, rawCodec, withCodec } from '../../src/blocks/cids.ts'
+import { blockCid, blockCidOf, dagCborCodec, partsOf, rawCid, rawCodec, withCodec } from '../../src/blocks/cids.ts'
 import { sectionBytesMax, sectionHead } from '../../src/blocks/sections.ts'
 import type { Block, SizedBlock } from '../../src/blocks/types.ts'
 import { isFault, messageOf } from '../../src/errors.ts'
@@ -317,7 +317,7 @@ class Unanswered {
 }
 
 function cborCid(bytes: Uint8Array): Cid {
-  return blockCidOf(withCodec(0x71, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
+  return blockCidOf(withCodec(dagCborCodec, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer'))))
 }
 
 /** A section of a CAR holds the CID too. The text of a CID is longer than its bytes, so few CIDs have to be decoded. */

@@ -5,6 +5,7 @@ import type { Cid } from '../types.ts'
 
 export const rawCodec = 0x55
 export const dagPbCodec = 0x70
+export const dagCborCodec = 0x71
 /** The empty block, which its CID contains. */
 export const emptyCid = 'bafkqaaa' as Cid
 /** The root of an unused MFS. */

@@ -4,7 +4,7 @@ import { decode as decodeCbor } from 'cborg'
 import { invalid, messageOf, tryParse } from '../errors.ts'
 import { parseCid } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
-import { blockCid, blockCidOf, partsOf, rawCodec, withCodec } from './cids.ts'
+import { blockCid, blockCidOf, dagCborCodec, dagPbCodec, partsOf, rawCodec, withCodec } from './cids.ts'
 import type { Block, FoundBlock, MissingBlock } from './types.ts'
 import { flawOf } from './verify.ts'
 
@@ -15,8 +15,8 @@ const jsonLinkOrText = /\{\s*"(?:\\?\/|\\u002[fF])"\s*:\s*("[^"\\]*(?:\\.[^"\\]*
 const none = () => []
 const decoders = new Map<number, (bytes: Uint8Array) => readonly Cid[]>([
   [rawCodec, none],
-  [0x70, bytes => decodeDagPb(bytes).Links.map(({ Hash }) => blockCidOf(Hash.bytes))],
-  [0x71, cborLinks],
+  [dagPbCodec, bytes => decodeDagPb(bytes).Links.map(({ Hash }) => blockCidOf(Hash.bytes))],
+  [dagCborCodec, cborLinks],
   [0x0129, jsonLinks],
   [0x85, joseLinks],
   [gitCodec, gitLinks],

@@ -14,7 +14,7 @@ import { refused, tryParse } from '../errors.ts'
 import { Recent } from '../runtime/recent.ts'
 import type { Cid } from '../types.ts'
 import { cborLink } from './car.ts'
-import { blockCid, blockCidOf, dagPbCodec, partsOf, rawCid, withCodec } from './cids.ts'
+import { blockCid, blockCidOf, dagCborCodec, dagPbCodec, partsOf, rawCid, withCodec } from './cids.ts'
 import { hamtPrefixLength } from './hamt.ts'
 import type { Block } from './types.ts'
 
@@ -47,7 +47,6 @@ interface Replacement {
 
 type Outcome = 'keep' | 'drop' | Replacement
 
-const dagCborCodec = 0x71
 /** The only hash function of sharded folders. `UnixFS.unmarshal` does not return the field. */
 const murmur3 = 0x22n
 /** Bounds the memory for the nodes between the root and the present block. Each counts with its bytes and with `nodeBytes`. */

@@ -6,7 +6,7 @@
 import { decode } from '@ipld/dag-pb'
 import { UnixFS } from 'ipfs-unixfs'
 import { type ReadableStorage, walkPath } from 'ipfs-unixfs-exporter'
-import { blockCidOf, isRaw, partsOf } from '../../../src/blocks/cids.ts'
+import { blockCidOf, dagPbCodec, isRaw, partsOf } from '../../../src/blocks/cids.ts'
 import { hamtPrefixLength } from '../../../src/blocks/hamt.ts'
 import { ClusterError } from '../../../src/errors.ts'
 import { decodeFields, readFields } from '../../../src/runtime/protobuf.ts'
@@ -40,7 +40,6 @@ export interface UnreadableEntry extends Link {
   readonly reason: string
 }
 
-const dagPb = 0x70
 const nothing = Buffer.alloc(0)
 const types: Readonly<Record<string, Entry['type']>> = {
   file: 'file',
@@ -128,7 +127,7 @@ export function shownCid({ cid, isV0 }: Link): Cid {
 }
 
 function entryOf(link: Link, block: Uint8Array): Entry {
-  if (partsOf(link.cid).codec !== dagPb) throw new Error('the codec is not dag-pb')
+  if (partsOf(link.cid).codec !== dagPbCodec) throw new Error('the codec is not dag-pb')
   const node = decode(block)
   if (node.Data === undefined) throw new Error('the node has no data')
   const unixfs = UnixFS.unmarshal(node.Data)

@@ -31,7 +31,7 @@ import {
   stagingKey,
   type TrackNameOptions
 } from '../../../src/api/names.ts'
-import { partsOf } from '../../../src/blocks/cids.ts'
+import { dagPbCodec, partsOf } from '../../../src/blocks/cids.ts'
 import { ClusterError, invalid, isFault, refused } from '../../../src/errors.ts'
 import { type PinRequest, requestsOf } from '../../../src/pin-requests.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
@@ -121,7 +121,6 @@ export const stagedMs = 3_600_000
 const attemptsMax = 200
 /** How long a rollback waits for a copy of its version. */
 const copyMs = 10_000
-const dagPbCodec = 0x70
 
 export class Names implements Omit<NamesApi, 'names' | 'name'> {
   readonly #parts: NamesParts

@@ -1,6 +1,6 @@
 /** Predicts the leaves into which Kubo's `add` cuts a file. They are nearly all of its bytes, and depend on few options. */
 import { hash } from 'node:crypto'
-import { blockCidOf, rawCodec, withCodec } from '../../../src/blocks/cids.ts'
+import { blockCidOf, dagPbCodec, rawCodec, withCodec } from '../../../src/blocks/cids.ts'
 import { framed } from '../../../src/blocks/sections.ts'
 import type { Block } from '../../../src/blocks/types.ts'
 
@@ -12,7 +12,6 @@ export interface LeafFormat {
   readonly hasMetadata?: boolean
 }
 
-const dagPbCodec = 0x70
 const unixFsTypes = { trickle: 0, balanced: 2 } as const
 /** More than a UnixFS node has before and after its data. */
 const marginBytes = 16
