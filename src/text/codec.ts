@@ -7,21 +7,11 @@ import { varint } from 'multiformats'
 import { base2 } from 'multiformats/bases/base2'
 import { base8 } from 'multiformats/bases/base8'
 import { base10 } from 'multiformats/bases/base10'
-import { base16, base16upper } from 'multiformats/bases/base16'
-import {
-  base32,
-  base32hex,
-  base32hexpad,
-  base32hexpadupper,
-  base32hexupper,
-  base32pad,
-  base32padupper,
-  base32upper,
-  base32z
-} from 'multiformats/bases/base32'
-import { base36, base36upper } from 'multiformats/bases/base36'
+import * as base16Family from 'multiformats/bases/base16'
+import * as base32Family from 'multiformats/bases/base32'
+import * as base36Family from 'multiformats/bases/base36'
 import { base58btc, base58flickr } from 'multiformats/bases/base58'
-import { base64, base64pad, base64url, base64urlpad } from 'multiformats/bases/base64'
+import * as base64Family from 'multiformats/bases/base64'
 import { base256emoji } from 'multiformats/bases/base256emoji'
 import { identity } from 'multiformats/bases/identity'
 import type { MultibaseDecoder } from 'multiformats/bases/interface'
@@ -36,32 +26,8 @@ import { isCidV0, writeCidV0 } from './base58.ts'
 import { utf8Text } from './bytes.ts'
 
 // They are not imported from `multiformats/basics`, which would add its hash functions to browser bundles.
-const bases = [
-  base2,
-  base8,
-  base10,
-  base16,
-  base16upper,
-  base32,
-  base32hex,
-  base32hexpad,
-  base32hexpadupper,
-  base32hexupper,
-  base32pad,
-  base32padupper,
-  base32upper,
-  base32z,
-  base36,
-  base36upper,
-  base58btc,
-  base58flickr,
-  base64,
-  base64pad,
-  base64url,
-  base64urlpad,
-  base256emoji,
-  identity
-]
+const families = [base16Family, base32Family, base36Family, base64Family].flatMap(family => Object.values(family))
+const bases = [base2, base8, base10, base58btc, base58flickr, base256emoji, identity, ...families]
 /** All multibase decoders by their prefix character. Kubo accepts all of them. */
 const decoders = new Map<string, MultibaseDecoder<string>>(bases.map(base => [base.prefix, base.decoder]))
 
@@ -109,7 +75,7 @@ function canonicalBytes(text: string): Uint8Array | undefined {
   const recent = recentBytes.get(text)
   if (recent !== undefined || !canonicalForm.test(text)) return recent
   return tryParse(() => {
-    const bytes = text.startsWith('Q') ? base58btc.baseDecode(text) : base32.decode(text)
+    const bytes = text.startsWith('Q') ? base58btc.baseDecode(text) : base32Family.base32.decode(text)
     if (layoutOf(bytes).end !== bytes.length) return undefined
     recentBytes.set(text, bytes)
     return bytes
