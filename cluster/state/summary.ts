@@ -3,6 +3,7 @@
  * much as hashing the changed pin, and the order of the pins does not matter. It detects faults, not forgeries.
  */
 import { hash } from 'node:crypto'
+import { partitionPoint } from '../../src/runtime/partition-point.ts'
 import type { PinChange } from './draft.ts'
 import { encodePin } from './record.ts'
 import { key, numberKey, numberOf } from './store/keys.ts'
@@ -117,14 +118,9 @@ export class HashHistory {
   /** The hash after everything up to `index` was applied; `undefined` if that is too long ago. This peer must have applied `index`. */
   at(index: number): bigint | undefined {
     const oldest = Math.max(0, this.#count - historyMax)
-    let [low, high] = [oldest, this.#count]
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2)
-      if (this.#indexOf(middle) <= index) low = middle + 1
-      else high = middle
-    }
-    if (low === oldest) return undefined
-    const slot = (low - 1) % historyMax
+    const earlier = partitionPoint(this.#count - oldest, at => this.#indexOf(oldest + at) <= index)
+    if (earlier === 0) return undefined
+    const slot = (oldest + earlier - 1) % historyMax
     return ((this.#hashes[2 * slot] ?? 0n) << 64n) | (this.#hashes[2 * slot + 1] ?? 0n)
   }
 

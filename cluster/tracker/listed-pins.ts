@@ -3,6 +3,7 @@
  *
  * With ten million pins, one CID in 400 million is falsely taken for listed. Each set has a random seed, so the next list finds it.
  */
+import { partitionPoint } from '../../src/runtime/partition-point.ts'
 
 /** The hashes are spread over this many arrays, so that none takes long to grow or to sort. */
 const bucketCount = 256
@@ -38,14 +39,8 @@ export class ListedPins {
     if (bucket === undefined) return false
     if (!bucket.isSorted) bucket.hashes.subarray(0, bucket.size).sort()
     bucket.isSorted = true
-    for (let low = 0, high = bucket.size; low < high;) {
-      const middle = (low + high) >> 1
-      const found = bucket.hashes[middle] ?? 0
-      if (found === hash) return true
-      if (found < hash) low = middle + 1
-      else high = middle
-    }
-    return false
+    const index = partitionPoint(bucket.size, at => (bucket.hashes[at] ?? 0) < hash)
+    return index < bucket.size && bucket.hashes[index] === hash
   }
 
   /** Two multiplicative hashes of 32 bits with different constants, joined. */

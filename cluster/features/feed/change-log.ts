@@ -2,6 +2,7 @@
  * A bounded, compacted log: the latest change of each key, ordered by positions that only grow. A key that changes again moves to the end,
  * so a reader that was away gets only its latest value. If there are too many keys, the oldest are dropped.
  */
+import { partitionPoint } from '../../../src/runtime/partition-point.ts'
 
 export interface Entry<Key, Value> {
   readonly at: number
@@ -80,15 +81,9 @@ export class ChangeLog<Key, Value> {
     return { entries, at: Math.max(after, until) }
   }
 
-  /** Index of the first entry after `at`. */
+  /** Returns the index of the first entry after `at`. */
   #indexAfter(at: number): number {
-    let [low, high] = [0, this.#entries.length]
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if ((this.#entries[middle]?.at ?? 0) <= at) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(this.#entries.length, index => (this.#entries[index]?.at ?? 0) <= at)
   }
 
   #compact(): void {

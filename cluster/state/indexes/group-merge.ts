@@ -1,5 +1,6 @@
 /** Merges the pins of several groups into the order of CID bytes. It reads each group in pages, and keeps no iterator of the store open. */
 
+import { partitionPoint } from '../../../src/runtime/partition-point.ts'
 import type { Rows } from '../store/store.ts'
 import { type Entry, entryOfRow, pinRows } from './group-rows.ts'
 
@@ -82,13 +83,8 @@ export class GroupMerge {
 
   #insert(source: Source): void {
     const key = nextKeyOf(source)
-    let [low, high] = [0, this.#sources.length]
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if (nextKeyOf(this.#sources[middle]) > key) low = middle + 1
-      else high = middle
-    }
-    this.#sources.splice(low, 0, source)
+    const index = partitionPoint(this.#sources.length, at => nextKeyOf(this.#sources[at]) > key)
+    this.#sources.splice(index, 0, source)
   }
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { outlineOf, PageWriter, PinCursor, type PinPage, pageBytes } from '../../../src/api/pin-page.ts'
+import { partitionPoint } from '../../../src/runtime/partition-point.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { PinChange } from '../draft.ts'
 import { outlineOfRecord } from '../outline.ts'
@@ -162,16 +163,9 @@ export class PinPages {
   }
 }
 
-/** Index of the page that `cid` belongs to. */
+/** Returns the index of the page that `cid` belongs to. */
 function pageIndexOf(pages: readonly PinPage[], cid: Uint8Array): number {
-  let low = 0
-  let high = pages.length
-  while (high - low > 1) {
-    const middle = (low + high) >> 1
-    if (compareFirst(pages[middle], cid) <= 0) low = middle
-    else high = middle
-  }
-  return low
+  return partitionPoint(pages.length - 1, at => compareFirst(pages[at + 1], cid) <= 0)
 }
 
 function compareFirst(page: PinPage | undefined, cid: Uint8Array): number {

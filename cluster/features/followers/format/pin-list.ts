@@ -3,6 +3,7 @@
  * demand. A pin's position is its index in the order of the keys.
  */
 import type { Abortable } from '../../../../src/runtime/lifetime.ts'
+import { partitionPoint } from '../../../../src/runtime/partition-point.ts'
 import { inParallel } from '../../../../src/runtime/pool.ts'
 import type { TimeSlicer } from '../../../../src/runtime/time-slicer.ts'
 import type { Cid } from '../../../../src/types.ts'
@@ -115,13 +116,8 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
   positionOf(key: number): number {
     const index = this.bits === 0 ? 0 : Math.floor(key / 2 ** (48 - this.bits))
     const keys = this.#shards[index]?.keys ?? empty.keys
-    let [low, high] = [0, keys.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((keys[middle] ?? 0) < key) low = middle + 1
-      else high = middle
-    }
-    return keys[low] === key ? (this.#starts[index] ?? 0) + low : -1
+    const at = partitionPoint(keys.length, at => (keys[at] ?? 0) < key)
+    return keys[at] === key ? (this.#starts[index] ?? 0) + at : -1
   }
 
   /** The pins at some positions, in ascending order. Reads their shards. */
@@ -144,13 +140,7 @@ export class PinList implements Pick<ListRoot, 'title' | 'addresses' | 'bits'> {
   }
 
   #shardAt(position: number): number {
-    let [low, high] = [0, this.#shards.length]
-    while (high - low > 1) {
-      const middle = (low + high) >>> 1
-      if ((this.#starts[middle] ?? 0) <= position) low = middle
-      else high = middle
-    }
-    return low
+    return Math.max(0, partitionPoint(this.#shards.length, at => (this.#starts[at] ?? 0) <= position) - 1)
   }
 
   #joined(part: (shard: Shard) => Float64Array): Float64Array {

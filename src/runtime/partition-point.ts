@@ -1,0 +1,13 @@
+/**
+ * Finds by binary search the first index below `length` for which `isBefore` is false, or `length` if there is none.
+ * `isBefore` must be true for all indexes up to some point, and false for all others.
+ */
+export function partitionPoint(length: number, isBefore: (index: number) => boolean): number {
+  let low = 0
+  for (let high = length; low < high;) {
+    const middle = (low + high) >>> 1
+    if (isBefore(middle)) low = middle + 1
+    else high = middle
+  }
+  return low
+}
