@@ -9,6 +9,7 @@ import { tryParse } from '../../src/errors.ts'
 import { type AccessRule, authorizationOf, Secret, withoutLogin } from '../../src/secret.ts'
 import { socketAddressOf } from '../../src/text/address.ts'
 import { formatDuration, parseBoolean, parseDuration, tryPeerId } from '../../src/text/codec.ts'
+import { isRecord, isTexts } from '../../src/text/json-types.ts'
 import { isNetwork } from '../../src/text/networks.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
 import { withoutQuotes } from './environment.ts'
@@ -499,14 +500,6 @@ function isNull(text: string): boolean {
 
 function isTextPair(pair: readonly [string, unknown]): pair is readonly [string, string] {
   return typeof pair[1] === 'string'
-}
-
-function isTexts(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every(item => typeof item === 'string')
-}
-
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function passes(check: () => unknown): boolean {

@@ -5,11 +5,12 @@
 
 import { type ClusterError, cannotStart } from '../../src/errors.ts'
 import { areValidFactors, expectedFactors } from '../../src/policy.ts'
+import { isRecord } from '../../src/text/json-types.ts'
 import { editDistance } from '../../src/text/near-miss.ts'
 import { autoBases, type Config, type ConfigChanges, configKeys, optInServer, rows } from './config.ts'
 import { isInContainer, textIn, type Variables } from './environment.ts'
 import { isCustomised, isUnsetAt, refused, unusedKeys } from './foreign.ts'
-import { isRecord, shown } from './kinds.ts'
+import { shown } from './kinds.ts'
 import { type ConfigKey, type Row, variableOf } from './rows.ts'
 import { type StockValue, stockValues } from './stock-values.ts'
 

@@ -4,6 +4,7 @@
  */
 import { decode, encode, encodeInto } from 'cborg'
 import { cidBytes, cidFromBytes } from '../../src/text/codec.ts'
+import { isRecord, isTexts } from '../../src/text/json-types.ts'
 import type { Cid, Multiaddr, PeerId, Pin, PinType } from '../../src/types.ts'
 import { itemEnd } from './outline.ts'
 
@@ -16,10 +17,8 @@ export const pinTypes = ['pin', 'meta-pin', 'clusterdag-pin', 'shard-pin'] as co
 /** Hand-written checks, because every peer reads every pin, and a schema library takes ten times as long. */
 const isInteger = (value: unknown): boolean => Number.isSafeInteger(value)
 const isText = (value: unknown): boolean => typeof value === 'string'
-const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText)
 const isBytesOrNull = (value: unknown): boolean => value === null || value instanceof Uint8Array
-const isTextMap = (value: unknown): boolean =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) && Object.values(value).every(isText)
+const isTextMap = (value: unknown): boolean => isRecord(value) && Object.values(value).every(isText)
 const isNumber = (value: unknown): boolean => typeof value === 'number'
 /** The fields in their order, with their names in the REST API for error messages. */
 const tuple: readonly (readonly [name: string, check: (value: unknown) => boolean])[] = [

@@ -4,6 +4,7 @@ import type { Query } from '../../src/api/json/options.ts'
 import { invalid, messageOf, tryParse } from '../../src/errors.ts'
 import type { PinRequest } from '../../src/pin-requests.ts'
 import { parseCid, parseMultiaddr } from '../../src/text/codec.ts'
+import { isRecord, isTexts } from '../../src/text/json-types.ts'
 import { type Moment, parseMoment } from '../../src/text/moment.ts'
 import { firstNearMiss } from '../../src/text/near-miss.ts'
 import type { Cid } from '../../src/types.ts'
@@ -25,12 +26,12 @@ const metaMax = 1_000
 /** @throws ClusterError `invalid` */
 export function readPin(body: unknown): WantedPin {
   const fields = tryParse((): unknown => JSON.parse(String(body ?? '')))
-  if (!isObject(fields)) throw invalid('the body is no pin: expected a JSON object such as {"cid":"bafybei…"}')
+  if (!isRecord(fields)) throw invalid('the body is no pin: expected a JSON object such as {"cid":"bafybei…"}')
   const { cid, name = '', origins = [], meta = {} } = withoutNulls(fields)
   refuseNearMiss(Object.keys(withoutNulls(fields)), ['cid', 'name', 'origins', 'meta'])
   if (typeof cid !== 'string') throw invalid('the pin has no cid: expected text such as bafybei…')
   if (typeof name !== 'string' || [...name].length > nameMax) throw invalid(`name invalid: expected text of ${nameMax} characters at most`)
-  if (!Array.isArray(origins) || !origins.every(origin => typeof origin === 'string')) {
+  if (!isTexts(origins)) {
     throw invalid('origins invalid: expected a list of addresses such as /ip4/203.0.113.1/tcp/4001/p2p/12D3Koo…')
   }
   return {
@@ -119,13 +120,9 @@ function textsIn(query: Query, key: string): readonly string[] {
 }
 
 function metaOf(value: unknown): Readonly<Record<string, string>> {
-  const isMeta = isObject(value) && Object.keys(value).length <= metaMax && Object.values(value).every(text => typeof text === 'string')
+  const isMeta = isRecord(value) && Object.keys(value).length <= metaMax && Object.values(value).every(text => typeof text === 'string')
   if (!isMeta) throw invalid(`meta invalid: expected a JSON object with ${metaMax} texts at most, such as {"app":"1"}`)
   return value as Readonly<Record<string, string>>
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Go encodes an empty list as null. */

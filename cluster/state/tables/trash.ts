@@ -7,6 +7,7 @@ import { decode, encode } from 'cborg'
 import { type RemovalReason, removalReasons } from '../../../src/api/trash.ts'
 import { tryParse } from '../../../src/errors.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
+import { isTexts } from '../../../src/text/json-types.ts'
 import { type Author, type Cid, type Pin, ports } from '../../../src/types.ts'
 import { decodePin } from '../record.ts'
 import { key, numberKey, numberOf, prefixRange } from '../store/keys.ts'
@@ -274,8 +275,4 @@ function deniedOfFields(fields: readonly unknown[]): { readonly deniedCid?: Cid 
 
 function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value) && Number(value) >= 0
-}
-
-function isTexts(value: unknown): value is string[] {
-  return Array.isArray(value) && value.every(text => typeof text === 'string')
 }
