@@ -258,13 +258,8 @@ export class CommandRunner {
     // the client's encoding. With another base, Kubo would name a root as version 1 that it pins as version 0. And Kubo must not
     // hit a `timeout` between removing a pin and making it again.
     const secret = this.#settings.hasOwnSecrets ? ['api-auth'] : []
-    const { kuboFlags = [] } = upload
     const own = ['silent', 'encoding', 'enc', 'cid-base', 'upgrade-cidv0-in-output', 'flotilla-wait', 'timeout', ...secret]
-    const query = changedQuery(
-      call.query,
-      [...own, ...kuboFlags],
-      [['encoding', 'json'], ...kuboFlags.map(name => [name, 'true'] as const)]
-    )
+    const query = changedQuery(call.query, own, [['encoding', 'json']])
     const { head: forKubo, toClient } = this.#heads.translate(head, ports)
     // Without a length the body is sent in chunks, so that the proxy decides where and how it ends.
     const headers = headerPairs(forKubo.headers).filter(([name]) => name.toLowerCase() !== 'content-length')

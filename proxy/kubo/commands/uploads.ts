@@ -31,8 +31,6 @@ export interface Upload {
   readonly pinFlag: 'pin' | 'pin-roots' | undefined
   /** The files are CAR archives, whose headers name the roots. */
   readonly takesArchives?: boolean
-  /** Flags that are switched on for Kubo, whatever the client says. */
-  readonly kuboFlags?: readonly string[]
   /** Kubo stores the roots without decoding what they link to. */
   readonly isUnchecked?: boolean | undefined
   /** A line as Kubo prints it with `encoding=text`, and with `encoding=xml`. */
@@ -137,8 +135,7 @@ export const dagPut: Upload = {
   isUnchecked: true,
   async *lines(context, answer, form) {
     // Kubo names a node before it has stored it. Only an answer that ends without an error says that it has.
-    const held: string[] = []
-    for await (const line of answer.lines()) held.push(line)
+    const held = await Array.fromAsync(answer.lines())
     if (answer.isClean) yield* pinRoots(context, entriesOf(dagPut, held, form))
   },
   rootFinder:
