@@ -237,7 +237,5 @@ export class PeerCopies {
 
 /** The CIDs that are an exception on any of the peers. */
 export function exceptionalCids(peers: readonly PeerCopies[]): ReadonlySet<Cid> {
-  const cids = new Set<Cid>()
-  for (const { exceptions } of peers) for (const cid of exceptions.keys()) cids.add(cid)
-  return cids
+  return new Set(peers.values().flatMap(({ exceptions }) => exceptions.keys()))
 }

@@ -4,7 +4,7 @@
  */
 import { appendFile, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { messageOf } from '../../src/errors.ts'
+import { messageOf, tryParse } from '../../src/errors.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { eventOf, type OwnEvent } from './event-messages.ts'
 
@@ -92,10 +92,5 @@ export class EventFile implements AsyncDisposable {
 }
 
 function parseLine(line: string): OwnEvent | undefined {
-  if (line === '') return undefined
-  try {
-    return eventOf(JSON.parse(line))
-  } catch {
-    return undefined
-  }
+  return line === '' ? undefined : tryParse(() => eventOf(JSON.parse(line)))
 }

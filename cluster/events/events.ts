@@ -82,10 +82,7 @@ export class Events {
     const wakeup = new Wakeup()
     using _stream = follow ? this.#streams.open(wakeup, customer) : undefined
     const readers = new Map<PeerId, PeerReader>()
-    const readerOf = (peer: PeerId) => {
-      const reader = readers.getOrInsertComputed(peer, () => new PeerReader(peer, this.#parts))
-      return reader
-    }
+    const readerOf = (peer: PeerId) => readers.getOrInsertComputed(peer, () => new PeerReader(peer, this.#parts))
     // Without a variable, which would keep the history in memory for as long as the stream lasts.
     yield* await this.#history(readerOf, { limit, cursor, accepts, signal })
     if (!follow) return

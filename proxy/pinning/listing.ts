@@ -113,8 +113,7 @@ async function candidates(
   if (cids !== undefined) return ofPins(cids)
   if (states !== undefined && !states.has('pinned')) {
     // Unfinished pins are few among many pinned ones, so they are read from the peers' records.
-    const unfinished: Cid[] = []
-    for await (const { cid } of api.statuses({ isRecorded: true, signal: call.signal })) unfinished.push(cid)
+    const unfinished = await Array.fromAsync(api.statuses({ isRecorded: true, signal: call.signal }), ({ cid }) => cid)
     if (unfinished.length < unfinishedMax) return ofPins(unfinished)
   }
   return api.requested({ user: ownerName, name: match === 'exact' ? name : undefined, before, after, ...call })

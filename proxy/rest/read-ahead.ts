@@ -113,10 +113,9 @@ export class ReadAhead implements AsyncIterable<Uint8Array>, Disposable {
         return
       }
       const { promise, resolve } = Promise.withResolvers<void>()
-      const timer = setTimeout(resolve, pollMs)
+      using _timer = setTimeout(resolve, pollMs)
       this.#wake = resolve
       await promise
-      clearTimeout(timer)
     }
   }
 

@@ -196,9 +196,8 @@ export class PinFinder {
   async #findAfterBuild(criteria: Criteria, options: PageOptions): ReturnType<SearchIndex['find']> {
     const { index } = this.#parts
     const late = Promise.withResolvers<void>()
-    const timer = setTimeout(late.resolve, indexMs)
+    using _timer = setTimeout(late.resolve, indexMs)
     await Promise.race([index.prepare(), late.promise])
-    clearTimeout(timer)
     return index.find(criteria, options)
   }
 

@@ -297,12 +297,10 @@ export class PinGroups {
     const writes: WriteOp[] = []
     const count = (pin: Pin, cid: Uint8Array, step: 1 | -1): void => {
       const name = groupNameOf(pin)
-      let changed = touched.get(name)
-      if (changed === undefined) {
+      const changed = touched.getOrInsertComputed(name, () => {
         const group = groups.get(name) ?? this.#newGroup(pin)
-        changed = { group, totals: group }
-        touched.set(name, changed)
-      }
+        return { group, totals: group }
+      })
       const row = pinRow(changed.group.id, cid, pin)
       changed.totals = withRow(changed.totals, row, step)
       writes.push(step === 1 ? { type: 'put', key: row[0], value: row[1], isLocal: true } : { type: 'delete', key: row[0], isLocal: true })

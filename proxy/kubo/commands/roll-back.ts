@@ -65,7 +65,6 @@ export async function undo(api: ClusterApi, { replaced, ...pin }: AgreedPin, sto
 export async function awaitRollback(tasks: Pick<Tasks, 'run'>, rollback: Promise<unknown>, withinMs = dropWithinMs): Promise<void> {
   tasks.run('roll back pins', async () => void (await rollback))
   const late = Promise.withResolvers<void>()
-  const timer = setTimeout(late.resolve, withinMs)
+  using _timer = setTimeout(late.resolve, withinMs)
   await Promise.race([rollback, late.promise])
-  clearTimeout(timer)
 }
