@@ -10,7 +10,7 @@ import { tryParse } from './errors.ts'
 import { areValidFactors } from './policy.ts'
 import type { Moment } from './text/moment.ts'
 import { formatTime, parseTime } from './text/time.ts'
-import type { Multiaddr, PeerId, Pin, PinOptions } from './types.ts'
+import type { Multiaddr, OwnedRequest, PeerId, Pin, PinOptions } from './types.ts'
 
 type Metadata = Readonly<Record<string, string>>
 
@@ -92,6 +92,13 @@ export function requestsOf(pin: Pin): readonly PinRequest[] {
   const requests = withUnclaimedMark(parseRequests(pin), pin)
   if (hasRequests(pin)) parsed.set(pin, requests)
   return requests
+}
+
+/** Returns the requests in a pin from a response. Their owners are the users that made them, because only a peer knows the prefixes. */
+export function ownedRequestsOf(pin: Pin): readonly OwnedRequest[] {
+  return requestsOf(storedForm(pin)).map(({ key, user, meta, created, expireAt = null, ...request }) => {
+    return { ...request, cid: pin.cid, id: requestId({ key }), owner: user, metadata: meta, expireAt, createdAt: created, createdBy: user }
+  })
 }
 
 function parseRequests(pin: Pin): readonly PinRequest[] {

@@ -5,7 +5,7 @@ import { pinToJson } from '../../../src/api/json/pins.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
 import { cidsInFile, targetsInFile } from '../../../src/pin-files/pin-files.ts'
-import { hasRequests, requestedFactors, withoutReserved } from '../../../src/pin-requests.ts'
+import { hasRequests, ownedRequestsOf, requestedFactors, withoutReserved } from '../../../src/pin-requests.ts'
 import { typedCid, typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Pin, PinFilter } from '../../../src/types.ts'
 import { group } from '../../command.ts'
@@ -19,7 +19,7 @@ import { pinExplainCommand } from './explain.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { pinCancelCommand, pinRecoverCommand } from './recover.ts'
 import { pinRemoveCommand } from './remove.ts'
-import { describeRequests, formatFactors, ownerCount, pinRequestsCommand, requestsIn } from './requests.ts'
+import { describeRequests, formatFactors, ownerCount, pinRequestsCommand } from './requests.ts'
 import { largestMax, largestOf, type SizedPin, withSizes } from './sizes.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 import { pinUpdateCommand } from './update.ts'
@@ -192,7 +192,7 @@ function jsonOf(pin: SizedPin): Json {
 
 function lineOf(pin: SizedPin): string {
   // Only on a terminal, because scripts take the rest of the line as the name.
-  const owners = process.stdout.isTTY && hasRequests(pin) ? ownerCount(requestsIn(pin)) : 1
+  const owners = process.stdout.isTTY && hasRequests(pin) ? ownerCount(ownedRequestsOf(pin)) : 1
   const size = pin.size === undefined ? '' : `  ${sizeOrDash(pin.size).padStart(10)}`
   return `${pin.cid}  ${formatFactors(requestedFactors(pin))}${size}${pin.name && `  ${pin.name}`}${owners > 1 ? `  (${owners} owners)` : ''}`
 }

@@ -6,7 +6,7 @@ import type { TrashedRequest } from '../../../src/api/trash.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { ClusterError, invalid, isFault } from '../../../src/errors.ts'
 import { type ListOptions, listedInFile } from '../../../src/pin-files/pin-files.ts'
-import { requestsOf, storedForm, withRequests } from '../../../src/pin-requests.ts'
+import { ownedRequestsOf, requestsOf, storedForm, withRequests } from '../../../src/pin-requests.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { formatTime } from '../../../src/text/time.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
@@ -15,7 +15,6 @@ import { yesOption } from '../../confirm.ts'
 import { callsMax, forEachItem, inputItems } from '../../input-items.ts'
 import { formatUtc, noteLine, printJson, printLine, shellWord } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
-import { requestsIn } from './requests.ts'
 import { manualPinHint, withUnpinnedHint } from './unpinned-hints.ts'
 
 interface Removal {
@@ -70,7 +69,7 @@ export const pinRemoveCommand = peerCommand({
 /** It does not say "unpinned", because other requests may keep the CID pinned. */
 function removedRequests(pin: Pin): string {
   const left = pin.requestsLeft ? `, still pinned for ${counted(pin.requestsLeft, 'other')}` : ''
-  return `${counted(requestsIn(pin).length, 'request')} removed${left}${pin.name && `  ${pin.name}`}`
+  return `${counted(ownedRequestsOf(pin).length, 'request')} removed${left}${pin.name && `  ${pin.name}`}`
 }
 
 function removalOf(argument: string): Removal {
@@ -111,7 +110,7 @@ class RemovedPins {
   #requests = 0
 
   add(pin: Pin): Pin {
-    this.hasOthers ||= requestsIn(pin).some(({ id }) => id !== 'base')
+    this.hasOthers ||= ownedRequestsOf(pin).some(({ id }) => id !== 'base')
     // Calls overlap, so the earliest removal is one of the first few that have ended.
     if (this.#cids.size < 2 * callsMax) this.#cids.add(pin.cid)
     if (this.#cids.has(pin.cid)) this.#requests += requestsOf(pin).length

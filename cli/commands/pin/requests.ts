@@ -2,7 +2,7 @@
 
 import { requestJson } from '../../../src/api/json/requests.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
-import { hasRequests, type Replication, requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
+import { hasRequests, type Replication } from '../../../src/pin-requests.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
@@ -21,13 +21,6 @@ export const pinRequestsCommand = peerCommand({
     else printLines(requestTable(requests))
   }
 })
-
-/** The requests in the metadata of a pin. Their owners are the users that made them, because only a peer knows the prefixes. */
-export function requestsIn(pin: Pin): readonly OwnedRequest[] {
-  return requestsOf(storedForm(pin)).map(({ key, user, meta, created, expireAt = null, ...request }) => {
-    return { ...request, cid: pin.cid, id: requestId({ key }), owner: user, metadata: meta, expireAt, createdAt: created, createdBy: user }
-  })
-}
 
 /** Lines for a person, if the metadata of a pin or a status contain requests. */
 export async function describeRequests(client: FlotillaClient, pin: Pick<Pin, 'cid' | 'metadata'>): Promise<readonly string[]> {

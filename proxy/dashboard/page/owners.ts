@@ -1,6 +1,6 @@
 /** Who owns a pin, as the pages show it, and the field that chooses an owner. */
 
-import { requestId, requestsOf, storedForm } from '../../../src/pin-requests.ts'
+import { ownedRequestsOf } from '../../../src/pin-requests.ts'
 import { joinNames, plural, sanitize, someNames } from '../../../src/status/format.ts'
 import type { OwnedRequest, Pin, ShownPin } from '../../../src/types.ts'
 import { type Child, h, update } from './dom.ts'
@@ -12,13 +12,9 @@ export interface Owners {
   readonly count: number
 }
 
-/** The requests in a pin from a response. The page does not know the prefixes, so each one's author stands for its owner. */
+/** Returns the requests in a pin from a response, the oldest first. */
 export function requestsIn(pin: Pin): readonly OwnedRequest[] {
-  const all = requestsOf(storedForm(pin)).map(request => {
-    const { user, meta: metadata, created: createdAt, expireAt = null } = request
-    return { ...request, cid: pin.cid, id: requestId(request), owner: user, createdBy: user, metadata, createdAt, expireAt }
-  })
-  return all.sort((one, other) => one.createdAt - other.createdAt)
+  return ownedRequestsOf(pin).toSorted((one, other) => one.createdAt - other.createdAt)
 }
 
 export function ownersAmong(requests: readonly Pick<OwnedRequest, 'owner'>[]): Owners {
