@@ -15,6 +15,7 @@ import { Failed, noteLine, printJson, printLines } from './output.ts'
 import { ownVersion } from './own-version.ts'
 import { outlivesTerminal } from './stop-signals.ts'
 import { type FailedCall, usageError } from './usage-errors.ts'
+import { tuneForLongRun } from './v8-flags.ts'
 
 /** @param args the arguments after the program name */
 export async function main(args: readonly string[]): Promise<void> {
@@ -26,7 +27,11 @@ export async function main(args: readonly string[]): Promise<void> {
     let helpPath: readonly string[] | undefined
     const parser = commandLine(args, ownVersion(), path => (helpPath = path))
     await parser
-      .middleware(() => void (output.isListing = longLists.includes(internalsOf(parser).getContext().commands.join(' '))))
+      .middleware(() => {
+        const path = internalsOf(parser).getContext().commands.join(' ')
+        output.isListing = longLists.includes(path)
+        if (/^(daemon|backup|state import)( |$)/.test(path)) tuneForLongRun({ isBackup: path.startsWith('backup') })
+      })
       .parseAsync()
     if (helpPath !== undefined) printLines(await helpOf(allCommands, helpPath, process.stdout.columns || 80))
   } catch (thrown) {
@@ -184,7 +189,7 @@ function requirePlainNumbers(args: readonly string[], known: unknown): true {
   return true
 }
 
-/** `add <paths..>` is exported as `addCommand`. The names must differ, because `bundle.js` joins the modules. */
+/** `add <paths..>` is exported as `addCommand`. */
 type ExportName<Usage extends string> = `${Usage extends `${infer Name} ${string}` ? Name : Usage}Command`
 
 /** A command whose module is loaded on first use. */

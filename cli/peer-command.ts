@@ -3,6 +3,7 @@ import type { ArgumentsCamelCase } from 'yargs'
 import type { FlotillaClient } from '../src/client/node-client.ts'
 import { type Command, command, type Definition } from './command.ts'
 import { type CommonOptions, connect } from './connection.ts'
+import { tuneForFewCalls } from './v8-flags.ts'
 
 interface PeerDefinition<Options> extends Omit<Definition<Options>, 'handler'> {
   /** The client makes no request before the handler calls it, and is closed afterwards. */
@@ -13,6 +14,7 @@ export function peerCommand<Options extends CommonOptions = CommonOptions>({ han
   return command<Options>({
     ...definition,
     async handler(options) {
+      tuneForFewCalls()
       await using client = connect(options)
       await handler(options, client)
     }

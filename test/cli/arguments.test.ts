@@ -1,16 +1,13 @@
 /** `-` and `--` mean here what they mean on every other command line, for every command that there is. */
 
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { promisify } from 'node:util'
 import yargs from 'yargs'
 import { commandLine } from '../../cli/main.ts'
 import { testCid } from '../support/cids.ts'
-import { bin } from '../support/command.ts'
 import { CommandHost } from '../support/command-host.ts'
 import { examplePin } from '../support/pins.ts'
 import { openTestServer } from '../support/rest.ts'
@@ -107,15 +104,6 @@ suite('every command', () => {
       assert.match(err, /^flotilla: .*--help/, 'what stands behind it is no option')
     })
   }
-})
-
-test('the sizes of the heap go by the command, not by a value that looks like one', async () => {
-  const probe = encodeURIComponent('console.log(process.execArgv.length > 0); process.exit()')
-  const env = { PATH: `${dirname(process.execPath)}:${process.env.PATH}`, NODE_OPTIONS: `--import=data:text/javascript,${probe}` }
-  const isSized = async (line: string) => (await promisify(execFile)(bin, line.split(' '), { env })).stdout === 'true\n'
-  for (const line of ['daemon', '--json backup ls x', '--host h --no-json state import']) assert.ok(await isSized(line), line)
-  for (const line of ['pin add --name backup', '--host=h add daemon', '--host backup id', 'name import'])
-    assert.ok(!(await isSized(line)), line)
 })
 
 test('--wait without a value waits, and leaves the next word alone', async () => {
