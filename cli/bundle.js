@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 
 const root = dirname(import.meta.dirname)
 const folder = resolve(process.argv[2] ?? join(root, 'dist'))
@@ -23,7 +23,7 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     // `up` looks for the program of the built-in node in the folder beside its own.
     entryPoints: {
       'program/main': 'cli/main.ts',
-      'built-in-node/main': 'cli/up/built-in-node/main.ts'
+      'built-in-node/main': './cli/up/built-in-node/main.ts'
     },
     outdir: folder,
     chunkNames: 'program/[name]-[hash]',
@@ -40,9 +40,11 @@ if (!existsSync(list) || readFileSync(list, 'utf8') !== before) {
     lineLimit: 160,
     // `bundle-licences.js` collects them in one file.
     legalComments: 'none',
+    // With this, as in Node.js itself, undici leaves out its second, experimental HTTP parser.
+    define: { esbuildDetection: 'true' },
     // Its binary is found from its own folder.
     external: ['classic-level'],
-    plugins: [builtins(), parts(), latePackages(), smaller()]
+    plugins: [builtins(), parts(), smaller()]
   })
   for (const { path, text } of outputFiles) replace(path, text)
   replace(join(folder, 'program/metafile.json'), JSON.stringify({ outputs: metafile.outputs }))
@@ -124,58 +126,38 @@ function builtins() {
 }
 
 /**
- * Joins what is loaded at the same time. esbuild would make a hundred small files of what the commands share, and Node.js takes a millisecond
- * for each.
+ * Keeps the number of files small, because Node.js takes most of a millisecond to load each. esbuild makes a file for each set of entry
+ * points that share a module. So every entry point but `main.ts` takes all that most commands need, and the daemon takes the whole peer.
  *
  * @returns {import('esbuild').Plugin}
  */
 function parts() {
-  const loaded = readFileSync(join(root, 'cli/main.ts'), 'utf8').matchAll(
-    /lazy\(\s*'(\w+)[^']*',\s*'[^']*',\s*\(\) => import\('\.\/(commands\/[^']+)'\)/g
-  )
-  // Only commands that call a running peer. The others would add the code that opens a data folder.
-  const commands = [...loaded]
-    .map(([, name, file]) => [`cli/${file}`, `${name}Command`])
-    .filter(([file]) => !/\/(init|recover|version)\.ts$/.test(file))
-  const peer = [
-    ['cli/daemon/daemon.ts', 'daemonCommand'],
-    ['cli/daemon/startup-server.ts', 'startupServer'],
-    ['cluster/peer.ts', 'startPeer, systemIo'],
-    ['proxy/servers.ts', 'openServers']
+  const common = [
+    'cli/main.ts',
+    'cli/peer-command.ts',
+    'cli/members.ts',
+    'cli/option-values.ts',
+    'src/status/format.ts',
+    'src/text/counted.ts'
   ]
-  const all = new Map(Object.entries({ commands, peer }))
+  const peer = ['./cli/daemon/daemon.ts', './cli/daemon/startup-server.ts', './cluster/peer.ts', './proxy/servers.ts']
+  /** @param {string} path */
+  const exportsOf = async path => {
+    if (path.startsWith('.')) return `export * from '${path}'`
+    // Of a CommonJS package, esbuild would export only `default`.
+    return `export { ${Object.keys(await import(path)).filter(name => /^\w+$/.test(name))} } from '${path}'`
+  }
   return {
     name: 'parts',
     setup(build) {
-      build.onResolve({ filter: /^\./ }, ({ path, kind, resolveDir }) => {
-        if (kind !== 'dynamic-import') return undefined
-        const wanted = join(resolveDir, path)
-        const part = [...all].find(([, files]) => files.some(([file]) => join(root, file) === wanted))
-        return part && { path: part[0], namespace: 'part' }
+      build.onResolve({ filter: /./ }, ({ path, kind, resolveDir }) => {
+        if (kind !== 'dynamic-import' && (kind !== 'entry-point' || path.endsWith('cli/main.ts'))) return undefined
+        const name = path.startsWith('.') ? `./${relative(root, join(resolveDir, path))}` : path
+        return { path: peer.includes(name) ? 'peer' : name, namespace: 'part' }
       })
-      build.onLoad({ filter: /./, namespace: 'part' }, ({ path }) => {
-        const lines = all.get(path)?.map(([file, name]) => `export { ${name} } from './${file}'`)
-        return { contents: lines?.join('\n') ?? '', resolveDir: root }
-      })
-    }
-  }
-}
-
-/**
- * Gives a dynamically imported CommonJS package its named exports. esbuild would export only `default`.
- *
- * @returns {import('esbuild').Plugin}
- */
-function latePackages() {
-  return {
-    name: 'late packages',
-    setup(build) {
-      build.onResolve({ filter: /^[\w@]/ }, ({ path, kind }) =>
-        kind === 'dynamic-import' && !isBuiltin(path) ? { path, namespace: 'late package' } : undefined
-      )
-      build.onLoad({ filter: /./, namespace: 'late package' }, async ({ path }) => {
-        const names = Object.keys(await import(path)).filter(name => /^\w+$/.test(name))
-        return { contents: `export { ${names.join(', ')} } from '${path}'`, resolveDir: root }
+      build.onLoad({ filter: /./, namespace: 'part' }, async ({ path }) => {
+        const exported = await Promise.all((path === 'peer' ? peer : [path]).map(exportsOf))
+        return { contents: [...common.map(file => `import './${file}'`), ...exported].join('\n'), resolveDir: root }
       })
     }
   }

@@ -28,5 +28,8 @@ function idOf(name: string, peers: readonly { readonly id: PeerId; readonly name
 
 /** Sorts members in the order of numbers: `peer-2` before `peer-10`. */
 export function byName(one: Pick<PeerInfo, 'id' | 'name'>, other: Pick<PeerInfo, 'id' | 'name'>): number {
-  return one.name.localeCompare(other.name, 'en', { numeric: true }) || (one.id < other.id ? -1 : 1)
+  // `localeCompare` would load its tables, which takes a tenth of the time of a short command.
+  const keyOf = ({ name, id }: typeof one): string =>
+    `${name.toLowerCase().replace(/\d+/g, digits => digits.padStart(20, '0'))}\0${id}`.normalize('NFD')
+  return keyOf(one) < keyOf(other) ? -1 : 1
 }

@@ -5,7 +5,6 @@ import type { Name } from '../api/names.ts'
 import { type ClientSettings, HttpCalls } from './calls.ts'
 import { ClientCalls, type FileToAdd, type UploadOptions } from './client-calls.ts'
 import { NodeTransport } from './node-transport.ts'
-import { baseOf, siteFileOf, uploadDelta } from './redeploy.ts'
 
 export class FlotillaClient extends ClientCalls {
   /** @throws ClusterError `invalid` if an address is invalid */
@@ -26,6 +25,7 @@ async function uploadChanges(
   files: readonly FileToAdd[],
   { onProgress, ...options }: UploadOptions
 ): Promise<AddedFile | undefined> {
+  const { baseOf, siteFileOf, uploadDelta } = await import('./redeploy.ts')
   const base = await baseOf(calls, name, options)
   if (base === undefined) return undefined
   const totalBytes = files.reduce((sum, { content }) => sum + content.size, 0)

@@ -1,11 +1,9 @@
 /** Requests of the client in Node.js. */
 
-import { randomUUID } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { messageOf } from '../errors.ts'
 import { Agent, watchedConnector } from '../runtime/http-agent.ts'
 import { unjoined } from '../runtime/unjoined.ts'
-import { partHead, siteFileOf } from './redeploy.ts'
 import {
   type FormRequest,
   type HttpReply,
@@ -73,10 +71,11 @@ export class NodeTransport implements HttpTransport {
 
   /** The form is encoded here, because `Response` ends the process with an unhandled rejection if a file cannot be read. */
   upload({ path, headers, form, onProgress, signal }: FormRequest): Promise<HttpReply> {
-    const boundary = randomUUID()
+    const boundary = crypto.randomUUID()
     const files = [...form.values()].filter(value => typeof value !== 'string')
     const totalBytes = files.reduce((sum, { size }) => sum + size, 0)
     const counted = async function* () {
+      const { partHead, siteFileOf } = await import('./redeploy.ts')
       let sentBytes = 0
       for (const content of files) {
         const file = siteFileOf(decodeURIComponent(content.name), content)

@@ -2,7 +2,9 @@
 import { scaledSize } from '../text/size.ts'
 import type { Transfer } from '../types.ts'
 
-export const formatCount: (n: number) => string = new Intl.NumberFormat('en').format
+export function formatCount(n: number): string {
+  return n.toLocaleString('en')
+}
 
 /** `1 pin`, `2 pins`. */
 export function plural(n: number, one: string, more = `${one}s`): string {
@@ -48,9 +50,17 @@ export function formatDone({ pins, pinsLeft, bytes }: Transfer): string {
   return bytes > 0 ? `${count}, ${formatBytes(bytes)}` : count
 }
 
-export const formatLocalTime: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' }).format
-export const formatDate: (ms: number) => string = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', year: 'numeric' })
-  .format
+export const formatLocalTime: (ms: number) => string = timeFormat({ hour: '2-digit', minute: '2-digit' })
+export const formatDate: (ms: number) => string = timeFormat({ day: 'numeric', month: 'short', year: 'numeric' })
+
+/** The format is made at its first use, because loading its tables would slow the start of every command. */
+function timeFormat(options: Intl.DateTimeFormatOptions): (ms: number) => string {
+  let format: Intl.DateTimeFormat | undefined
+  return ms => {
+    format ??= new Intl.DateTimeFormat('en-GB', options)
+    return format.format(ms)
+  }
+}
 
 export function formatDateTime(ms: number): string {
   return `${formatDate(ms)}, ${formatLocalTime(ms)}`

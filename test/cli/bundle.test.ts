@@ -1,13 +1,17 @@
 /** The program that `bundle.js` makes: a checkout starts it only as long as it is what the sources say. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { globSync } from 'node:fs'
-import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { existsSync, globSync, readFileSync } from 'node:fs'
+import { chmod, chown, cp, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { basename, join, relative, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import type { Metafile } from 'esbuild'
+import { testCid } from '../support/cids.ts'
+import { openTestServer } from '../support/rest.ts'
+import { testCluster } from '../support/test-cluster.ts'
 
 // Covers: cli/bin.js, cli/bundle.js
 
@@ -24,18 +28,28 @@ after(() => rm(folder, { recursive: true, force: true }))
 
 const make = () => run(process.execPath, ['cli/bundle.js'], { cwd: folder })
 const help = async () => (await run(process.execPath, [join(folder, 'cli/bin.js'), '--help'])).stdout
-const replace = async (file: string, old: string, text: string) => {
-  const path = join(folder, file)
-  const before = await readFile(path, 'utf8')
+/** Replaces a text in all files that match `files`. */
+const replace = async (files: string, old: string, text: string) => {
   // The bundler limits the length of lines, and may continue a string on the next one.
   const pattern = new RegExp([...old].join(String.raw`(?:\\\n)?`))
-  assert.ok(pattern.test(before))
-  await writeFile(path, before.replace(pattern, text))
+  const paths = globSync(join(folder, files)).filter(path => pattern.test(readFileSync(path, 'utf8')))
+  assert.notDeepEqual(paths, [])
+  for (const path of paths) await writeFile(path, (await readFile(path, 'utf8')).replace(pattern, text))
+}
+
+/** Runs a command, and returns the files that it has loaded from the bundle. */
+async function filesLoadedBy(...words: string[]): Promise<readonly string[]> {
+  const hook = `import { registerHooks } from 'node:module'
+    registerHooks({ load: (url, context, next) => (console.error(url), next(url, context)) })`
+  const start = ['--import', `data:text/javascript,${encodeURIComponent(hook)}`, join(folder, 'cli/bin.js')]
+  const loaded = (await run(process.execPath, [...start, ...words])).stderr.match(/^file:.*\/dist\/.*/gm) ?? []
+  assert.ok(loaded.some(url => url.endsWith('/program/main.js')))
+  return loaded.map(url => fileURLToPath(url))
 }
 
 test('processes that make it at the same time do not disturb each other', async () => {
   await Promise.all([make(), make()])
-  await replace('dist/program/main.js', 'flotilla keeps, serves', 'The program keeps, serves')
+  await replace('dist/program/*.js', 'flotilla keeps, serves', 'The program keeps, serves')
   assert.match(await help(), /The program keeps, serves/)
 })
 
@@ -45,7 +59,7 @@ test('after a change of a source, the source runs, and the next program has the 
   await make()
   assert.match(await help(), /Changed: keeps, serves/)
   // Only the program has this text now.
-  await replace('dist/program/main.js', 'Changed: keeps', 'Made again: keeps')
+  await replace('dist/program/*.js', 'Changed: keeps', 'Made again: keeps')
   assert.match(await help(), /Made again: keeps/)
 })
 
@@ -73,12 +87,55 @@ test('ordinary commands load none of the packages for Kubo, uploads and file for
     return texts.filter(text => code.includes(text))
   }
   assert.deepEqual(await foundIn(globSync(join(folder, 'dist/**/*.js'))), texts)
-  const hook = `import { registerHooks } from 'node:module'
-    registerHooks({ load: (url, context, next) => (console.error(url), next(url, context)) })`
-  for (const command of ['status', 'init', 'daemon', 'up']) {
-    const words = ['--import', `data:text/javascript,${encodeURIComponent(hook)}`, join(folder, 'cli/bin.js'), command, '--help']
-    const loaded = (await run(process.execPath, words)).stderr.match(/^file:.*/gm) ?? []
-    assert.ok(loaded.some(url => url.endsWith('/program/main.js')))
-    assert.deepEqual(await foundIn(loaded.map(url => fileURLToPath(url))), [], command)
+  for (const command of ['status', 'init', 'daemon', 'up'])
+    assert.deepEqual(await foundIn(await filesLoadedBy(command, '--help')), [], command)
+})
+
+test('id, peers ls and status CID load few files, and no code of a peer, of its configuration or of other commands', async () => {
+  const cluster = await testCluster({ peers: 3 })
+  await cluster.pin(testCid(1))
+  await using server = await openTestServer(cluster)
+  const { outputs }: Pick<Metafile, 'outputs'> = JSON.parse(await readFile(join(folder, 'dist/program/metafile.json'), 'utf8'))
+  const ofYargs = 'yargs|yargs-parser|y18n|cliui|escalade|get-caller-file|(wrap|strip)-ansi|ansi-(regex|styles)'
+  const packages = `undici|multiformats|string-width|emoji-regex|is-fullwidth-code-point|${ofYargs}`
+  const common = `^(\\w+:|src/|cli/[\\w-]+\\.ts|cli/config/environment\\.ts)|node_modules/(${packages})/(?!.*node_modules)`
+  for (const [words, own] of [
+    [['id'], 'peers/id.ts'],
+    [['peers', 'ls'], 'peers/|health/transfers.ts|../config/ipv6.ts'],
+    [['status', testCid(1)], 'pin/(status|progress|requests|unpinned-hints).ts|health/(?!health.ts)|(follower-copies|publish).ts']
+  ] as const) {
+    const files = await filesLoadedBy(...words, '--host', server.url)
+    assert.ok(files.length <= 20, `${words[0]} loads ${files.length} files`)
+    const sources = files.flatMap(file => Object.keys(outputs[`dist/program/${basename(file)}`]?.inputs ?? assert.fail(file)))
+    const isExpected = (source: string) => new RegExp(common).test(source) || new RegExp(`^(${own})`).test(relative('cli/commands', source))
+    assert.deepEqual(
+      sources.filter(source => !isExpected(source)),
+      [],
+      words[0]
+    )
   }
+})
+
+test('a package keeps compiled code only in a folder that no other user can change, and runs without one', async () => {
+  const base = await realpath(await mkdtemp(join(folder, 'package-')))
+  await cp(join(root, 'cli/bin.js'), join(base, 'cli/bin.js'))
+  await mkdir(join(base, 'dist/program'), { recursive: true })
+  const program = `export const main = () => console.log(process.getBuiltinModule('module').getCompileCacheDir() ?? 'none')`
+  await writeFile(join(base, 'dist/program/main.js'), program)
+  const cacheWith = async (env: NodeJS.ProcessEnv) => (await run(process.execPath, ['cli/bin.js'], { cwd: base, env })).stdout.trim()
+  const home = await mkdtemp(join(base, 'home-'))
+  assert.ok((await cacheWith({ HOME: home })).startsWith(join(home, '.cache/flotilla-code')))
+  assert.equal((await stat(join(home, '.cache/flotilla-code'))).mode & 0o777, 0o700)
+  assert.ok((await cacheWith({ HOME: home, XDG_CACHE_HOME: base })).startsWith(join(base, 'flotilla-code')))
+  for (const HOME of [undefined, '', join(base, 'missing'), join(base, 'cli/bin.js')]) assert.equal(await cacheWith({ HOME }), 'none', HOME)
+  assert.ok(!existsSync(join(base, 'missing')))
+  for (const shared of ['.cache/flotilla-code', '.cache', '.']) {
+    await chmod(join(home, shared), 0o770)
+    assert.equal(await cacheWith({ HOME: home }), 'none', shared)
+    await chmod(join(home, shared), 0o700)
+  }
+  // Only root can give a folder away. It meets such a home after `sudo --preserve-env`.
+  if (process.geteuid?.() !== 0) return
+  await chown(home, 1_234, 1_234)
+  assert.equal(await cacheWith({ HOME: home }), 'none')
 })

@@ -1,6 +1,7 @@
 /** Members are named as people know them, wherever a command takes one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { byName } from '../../cli/members.ts'
 import { testCid } from '../support/cids.ts'
 import { CommandHost } from '../support/command-host.ts'
 import { peerIds } from '../support/peer-ids.ts'
@@ -52,4 +53,10 @@ test('peers that are chosen for a pin on every peer get a warning, whose remedy 
   }
   const { err } = await host.run(['pin', 'add', cid, '--allocations', 'peer-1', '--rmin', '1', '--rmax', '1'])
   assert.deepEqual([err, (await cluster.allocation(cid)).allocations], ['', [second]])
+})
+
+test('members are sorted by the numbers in their names, whatever the case and the accents', () => {
+  const names = ['a', 'B', 'élan', 'fox', 'peer', 'peer-2', 'Peer-9', 'peer-10', 'peer-10-b']
+  const members = names.map(name => ({ name, id: first }))
+  assert.deepEqual(members.toReversed().sort(byName), members)
 })

@@ -9,9 +9,7 @@ import { isLoopback } from '../../../src/text/address.ts'
 import { parsePeerId } from '../../../src/text/codec.ts'
 import type { ListedInvitation, PeerId } from '../../../src/types.ts'
 import { group } from '../../command.ts'
-import { configFileOf, loadConfig } from '../../config/file.ts'
 import { hasOnlyIpv6 } from '../../config/ipv6.ts'
-import { localPeer } from '../../folder/installed-folder.ts'
 import { byName, memberNamed } from '../../members.ts'
 import { parseValidity } from '../../option-values.ts'
 import { deliver, formatUtc, noteLine, printJson, printLine, printLines, tableOf } from '../../output.ts'
@@ -97,6 +95,8 @@ const addCommand = peerCommand({
       ...(time !== undefined && { forMs: parseValidity('--for', time) }),
       ...(peer !== undefined && { peer: parsePeerId(peer) })
     }
+    const { configFileOf, loadConfig } = await import('../../config/file.ts')
+    const { localPeer } = await import('../../folder/installed-folder.ts')
     const { folder, variables } = await localPeer()
     const file = configFileOf(folder)
     const { config } = await loadConfig(file, variables).catch((error: { readonly cause?: NodeJS.ErrnoException }) => {

@@ -273,7 +273,7 @@ function copiesOf({ copies }: Overview): string {
 
 /** The status of one pin on each peer, with the reasons as sentences. */
 export function describeStatus(status: PinStatus): readonly string[] {
-  const peers = [...status.peers].sort(([, one], [, other]) => one.peerName.localeCompare(other.peerName, 'en', { numeric: true }))
+  const peers = [...status.peers].sort(([a, one], [b, other]) => byName({ id: a, name: one.peerName }, { id: b, name: other.peerName }))
   const rows = peers.map(([id, one]) => [shortened(one.peerName || id, 24), statusLabel(one), formatUtc(one.timestamp)] as const)
   // Reasons are whole sentences, so they are below the table.
   const reasons = peers.filter(([, one]) => one.error !== '').map(([id, one]) => `- ${one.peerName || id}: ${reasonOf(one)}`)
