@@ -25,6 +25,8 @@ export class Failed extends Error {
  * Idempotent.
  */
 export function visible(text: string): string {
+  // Most text is printable ASCII, which is much faster to recognize.
+  if (/^[ -~]*$/.test(text)) return text
   return text.replace(/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, sign => {
     const code = sign.charCodeAt(0)
     return short[sign] ?? (code < 0x100 ? `\\x${hex(code, 2)}` : `\\u${hex(code, 4)}`)
@@ -45,6 +47,27 @@ export function printLine(text = ''): void {
 
 export function printLines(lines: readonly string[]): void {
   for (const line of lines) printLine(line)
+}
+
+/**
+ * Prints a line for each item of a long list. Items that arrive together share one write.
+ * @param lineOf returns JSON, or text that is already {@link visible}
+ */
+export async function printEach<T>(items: AsyncIterable<T> | Iterable<T>, lineOf: (item: T) => string): Promise<void> {
+  let pending = ''
+  const flush = (): void => {
+    clearProgress()
+    if (pending !== '') process.stdout.write(pending)
+    pending = ''
+  }
+  try {
+    for await (const item of items) {
+      if (pending === '') setImmediate(flush)
+      pending += `${lineOf(item)}\n`
+    }
+  } finally {
+    flush()
+  }
 }
 
 /**

@@ -93,10 +93,18 @@ export function parseCid(text: string): Cid {
 }
 
 export function tryCid(text: string): Cid | undefined {
-  if (canonicalBytes(text) !== undefined) return text as Cid
+  if (isCommonCid(text) || canonicalBytes(text) !== undefined) return text as Cid
   const cid = decodeCid(text)
   // `cid.toString()` would return the text as it came if the base is the same.
   return cid && tryParse(() => cidFromBytes(cid.bytes))
+}
+
+/** Recognizes a CID of a raw or dag-pb block with SHA-256 without decoding it, which would take much of the time of a long list. */
+function isCommonCid(text: string): boolean {
+  if (/^baf(?:kre|ybe)i[a-h][a-z2-7]{50}[aeimquy4]$/.test(text)) return true
+  // The digits of base58 are in the order of ASCII. The two limits are the CIDs of the lowest and the highest hash.
+  const isInRange = text >= 'QmNLei78zWmzUdbeRB3CiUfAizWUrbeeZh5K1rhAQKCh51' && text <= 'QmfZy5bvk7a3DQAjCbGNtmrPXWkyVvPrdnZMyBZ5q5ieKG'
+  return isInRange && /^[1-9A-HJ-NP-Za-km-z]{46}$/.test(text)
 }
 
 /** A canonical text is version 1 in lower-case base32, or version 0. */
@@ -219,10 +227,14 @@ export function multihashOf(cid: Cid): Uint8Array {
   return bytes.subarray(layoutOf(bytes).multihashStart)
 }
 
+/** A list of pins names the same few peers again and again. */
+const recentPeerIds = new Recent<string, PeerId>(512)
+
 /** @throws ClusterError `invalid` */
 export function parsePeerId(text: string): PeerId {
-  const id = tryPeerId(text)
+  const id = recentPeerIds.get(text) ?? tryPeerId(text)
   if (id === undefined) throw invalid(`"${shorten(text)}" is not a peer id: expected text like 12D3Koo… or Qm…`)
+  recentPeerIds.set(text, id)
   return id
 }
 

@@ -11,7 +11,7 @@ import type { Pin, PinFilter } from '../../../src/types.ts'
 import { group } from '../../command.ts'
 import { forEachItem, inputItems, warnIfIndirect } from '../../input-items.ts'
 import { parsePastTime, pastTimeFormats } from '../../option-values.ts'
-import { formatUtc, printJson, printLine, printLines, sizeOrDash } from '../../output.ts'
+import { formatUtc, printEach, printJson, printLine, printLines, sizeOrDash, visible } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
 import { foundPins } from '../../pin-pages.ts'
 import { pinEditCommand } from './edit.ts'
@@ -136,10 +136,8 @@ const listCommand = peerCommand({
     // Printed as they arrive. A table would first need all pins, and there may be millions.
     const pins = options.search === undefined ? client.allocations(filter) : searchResults(client, { ...filter, search: options.search })
     const sized = options.size || largest ? withSizes(client, pins) : pins
-    for await (const pin of largest ? await largestOf(sized, largest) : sized) {
-      if (options.json) printJson(jsonOf(pin))
-      else printLine(lineOf(pin))
-    }
+    const textOf = (pin: SizedPin): string => (options.json ? JSON.stringify(jsonOf(pin)) : visible(lineOf(pin)))
+    await printEach(largest ? await largestOf(sized, largest) : sized, textOf)
   }
 })
 
