@@ -1,6 +1,6 @@
 /** The blocks in the Kubo of any member: this peer's directly, another's over the carrier, so that content shares no queue with consensus. */
 
-import { once } from 'node:events'
+import { addAbortListener, once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { blockFindingJson } from '../../src/api/json/blocks.ts'
 import { type Codec, field, type Json, object, objectOf, optional } from '../../src/api/json/fields.ts'
@@ -10,12 +10,11 @@ import { examine } from '../../src/blocks/links.ts'
 import type { Block, FoundBlock, MissingBlock, SizedBlock } from '../../src/blocks/types.ts'
 import { decodeBlocks, decodeSeries, EndOfBlocks, encodeBlocks } from '../../src/client/block-stream.ts'
 import { ClusterError, invalid } from '../../src/errors.ts'
-import { blockBuffer, recycle } from '../../src/runtime/chunks.ts'
+import { blockBuffer, recycle, recycled } from '../../src/runtime/chunks.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import { inParallel } from '../../src/runtime/pool.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import { unjoined } from '../../src/runtime/unjoined.ts'
 import { Watchdog } from '../../src/runtime/watchdog.ts'
 import type { Cid, PeerId } from '../../src/types.ts'
 import type { SwarmGuard } from '../admission/swarm-guard.ts'
@@ -109,7 +108,7 @@ export class KuboBlocks {
   constructor(parts: KuboBlocksParts) {
     const { carrier, tasks, clock } = parts
     this.#parts = parts
-    const decode = (stream: Duplex) => decodeSeries(recycled(stream), noteJson, blockBuffer)
+    const decode = (stream: Duplex) => decodeSeries(chunksOf(stream), noteJson, blockBuffer)
     const streams = { open: (peer: PeerId) => carrier.open(peer, service), decode, tasks, clock }
     this.#shared = new SharedStreams(streams)
     this.#offers = new SharedStreams(streams, offerStreams)
@@ -231,7 +230,7 @@ export class KuboBlocks {
     const stream = await this.#parts.carrier.open(peer, service, { signal })
     using _closing = closedOnAbort(stream, signal)
     await send(stream, encodeBlocks(sent, requestJson), signal)
-    yield* decodeBlocks(recycled(stream), noteJson, blockBuffer)
+    yield* decodeBlocks(chunksOf(stream), noteJson, blockBuffer)
   }
 
   async #serve(stream: Duplex, from: PeerId, stop: AbortSignal): Promise<void> {
@@ -249,7 +248,7 @@ export class KuboBlocks {
 
   async *#answerEach(stream: Duplex, from: PeerId, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const received: (BlockRequest | Block)[] = []
-    for await (const item of decodeSeries(stream.iterator({ destroyOnReturn: false }), requestJson)) {
+    for await (const item of decodeSeries(chunksOf(stream), requestJson)) {
       if (item instanceof EndOfBlocks) yield* encodeBlocks(this.#answer(received.splice(0), from, signal), noteJson, { isErrorNoted: true })
       else received.push(item)
     }
@@ -281,21 +280,14 @@ async function send(stream: Duplex, chunks: AsyncIterable<Uint8Array>, signal: A
   stream.end()
 }
 
-/** The chunks of a stream, each valid until the next ones are read. */
-async function* recycled(stream: Duplex): AsyncIterable<readonly Uint8Array[]> {
-  for await (const chunks of unjoined(stream)) {
-    yield chunks
-    chunks.forEach(recycle)
-  }
+/** Each chunk is valid until the next one is read. The stream stays open at its end, because its other direction may go on. */
+function chunksOf(stream: Duplex): AsyncIterable<Buffer> {
+  return recycled(stream.iterator({ destroyOnReturn: false }))
 }
 
 function closedOnAbort(stream: Duplex, signal: AbortSignal): Disposable {
-  const close = () => void stream.destroy()
-  signal.addEventListener('abort', close)
-  return {
-    [Symbol.dispose]() {
-      signal.removeEventListener('abort', close)
-      close()
-    }
-  }
+  const closing = new DisposableStack()
+  closing.defer(() => stream.destroy())
+  closing.use(addAbortListener(signal, () => closing.dispose()))
+  return closing
 }

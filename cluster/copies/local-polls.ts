@@ -1,5 +1,6 @@
 /** Answers a long poll for some copies of this peer. */
 
+import { addAbortListener } from 'node:events'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { Wakeup } from '../../src/runtime/worker.ts'
 import type { PeerId, Pin } from '../../src/types.ts'
@@ -47,8 +48,7 @@ export async function pollCopies(
   }
   using held = new DisposableStack()
   if (!isOver) held.use(clock.every(waitMs, end))
-  signal.addEventListener('abort', wake)
-  held.defer(() => signal.removeEventListener('abort', wake))
+  held.use(addAbortListener(signal, wake))
   for (;;) {
     signal.throwIfAborted()
     // Subscribe before reading the statuses, so that no change in between is missed.

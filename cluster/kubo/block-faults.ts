@@ -1,8 +1,9 @@
 /** Tells an error about one block from a failure of the whole Kubo. Kubo's errors differ only in their text. */
+
 import { messageOf } from '../../src/errors.ts'
 import { KuboError } from '../../src/kubo/kubo-error.ts'
+import { ResponseTooLong } from '../../src/runtime/http-call.ts'
 import type { Cid } from '../../src/types.ts'
-import { ResponseTooLong } from './transport.ts'
 
 /**
  * - `absent`: Kubo lacks the block, or would never store one with such a hash.

@@ -1,4 +1,5 @@
 /** Single blocks in Kubo, the blocks below one, and signed IPNS records. */
+
 import { z } from 'zod'
 import { carHeader } from '../../src/blocks/car.ts'
 import { partsOf } from '../../src/blocks/cids.ts'
@@ -6,11 +7,12 @@ import { sectionHead } from '../../src/blocks/sections.ts'
 import { hashNameOf, isEmptyBlock } from '../../src/blocks/verify.ts'
 import { isFault, tryParse } from '../../src/errors.ts'
 import { KuboError } from '../../src/kubo/kubo-error.ts'
+import { ResponseTooLong } from '../../src/runtime/http-call.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { cidBytes, tryCid } from '../../src/text/codec.ts'
 import type { Cid } from '../../src/types.ts'
 import { blockFaultOf } from './block-faults.ts'
-import { ResponseTooLong, type Transport } from './transport.ts'
+import type { Transport } from './transport.ts'
 
 /** Time for a block to arrive from other nodes. */
 const blockMs = 60_000

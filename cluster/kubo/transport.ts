@@ -6,17 +6,16 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { Readable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Dispatcher } from 'undici'
 import { z } from 'zod'
 import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
-import { KuboError } from '../../src/kubo/kubo-error.ts'
+import { KuboError, streamErrorOf } from '../../src/kubo/kubo-error.ts'
 import { LineSplitter } from '../../src/kubo/lines.ts'
 import { isFromReverseProxy } from '../../src/kubo/reverse-proxy.ts'
-import { Agent, watchedConnector } from '../../src/runtime/http-agent.ts'
+import { recycled } from '../../src/runtime/chunks.ts'
+import { Pool, watchedConnector } from '../../src/runtime/http-agent.ts'
+import { HttpCall, type HttpRequest } from '../../src/runtime/http-call.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
-import { unjoined } from '../../src/runtime/unjoined.ts'
 import { kuboAddress } from '../../src/text/address.ts'
 
 export interface TransportSettings {
@@ -33,8 +32,6 @@ interface Call extends Abortable {
   readonly path: string
   /** It gets each JSON line of a response with status 200. If it throws, the call ends. @returns whether the line shows progress */
   readonly onLine?: (line: unknown) => boolean
-  /** It gets the body of a response with status 200, which is then not collected. It may pause the response. */
-  readonly onBytes?: (chunk: Buffer, controller: Dispatcher.DispatchController) => void
   /** The call fails if the body of a response with status 200 is collected, and is longer than this. */
   readonly bytesMax?: number
   /** These parts are uploaded as one file. */
@@ -49,7 +46,7 @@ interface Call extends Abortable {
 
 interface Response {
   readonly status: number
-  /** The body is empty if `onLine` or `onBytes` has got it. */
+  /** The body is empty if `onLine` has got it. */
   readonly body: Buffer
   /** This is empty unless the trailer has an error. */
   readonly streamError: string
@@ -64,22 +61,18 @@ const linesPerTurn = 500
 const bodyBytesMax = 16 << 20
 /** The parts of an upload are joined if they are smaller on average. */
 const joinedBytesMax = 64 << 10
-/** One object serves all calls, because creating an error takes longer than a small call. */
-const readerLeft = new Error('the response is no longer needed')
 
 export class Transport implements AsyncDisposable {
   readonly #settings: TransportSettings
-  readonly #agent: Agent
-  readonly #origin: string
-  readonly #headers: Readonly<Record<string, string>>
+  readonly #pool: Pool
+  readonly #headers: readonly string[]
 
   constructor(settings: TransportSettings) {
     const { api, authorization } = settings
     const { origin, socketPath } = kuboAddress(api)
     this.#settings = settings
-    this.#origin = origin
-    this.#headers = { 'content-length': '0', ...(authorization && { authorization }) }
-    this.#agent = new Agent({
+    this.#headers = authorization ? ['authorization', authorization] : []
+    this.#pool = new Pool(origin, {
       // This is enough for one connection for each pin that waits for blocks, and some for short calls.
       connections: 512,
       // An idle peer polls more often than this, so it need not reconnect for each poll. Proxies mostly allow a minute.
@@ -95,7 +88,7 @@ export class Transport implements AsyncDisposable {
    * so this reveals a restart between two heartbeats.
    */
   onDisconnect(listener: () => void): void {
-    this.#agent.on('disconnect', (_origin, _targets, { code }) => {
+    this.#pool.on('disconnect', (_origin, _targets, { code }) => {
       if (code === 'UND_ERR_SOCKET' || code === 'ECONNRESET') listener()
     })
   }
@@ -106,11 +99,8 @@ export class Transport implements AsyncDisposable {
    */
   async request(call: Call): Promise<Response> {
     try {
-      const response = await this.#dispatch(call)
-      const { status } = response
-      if (isFromReverseProxy(status) && !(call.mayTakeLong && status === 504))
-        throw new Error(`a proxy in front of it answers with status ${status}`)
-      return response
+      using sent = this.#send(call)
+      return await responseOf(sent, call)
     } catch (error) {
       throw error instanceof Stalled ? this.#timeout(call.idleMs, error) : this.#translate(error, call.signal)
     }
@@ -146,36 +136,30 @@ export class Transport implements AsyncDisposable {
     return bodyOf(await this.request({ path, ...options }))
   }
 
-  /** Yields a binary response of any length, with backpressure. @throws like {@link call}, after all bytes that came before the error */
-  async *chunks(path: string, { signal }: Abortable): AsyncIterable<readonly Buffer[]> {
-    using limit = new AbortScope([signal])
-    let controller: Dispatcher.DispatchController | undefined
-    const body = new Readable({ read: () => controller?.resume() })
-    const onBytes: Call['onBytes'] = (chunk, flow) => {
-      controller = flow
-      if (!body.push(chunk)) flow.pause()
-    }
-    const ended = this.call({ path, onBytes, signal: limit.signal })
-    const endBody = (): boolean => body.push(null)
-    ended.then(endBody, endBody)
+  /**
+   * Yields a binary response of any length, with backpressure. A chunk is valid until the next one is read.
+   * @throws like {@link call}, after all bytes that came before the error
+   */
+  async *chunks(path: string, { signal }: Abortable): AsyncIterable<Buffer> {
     try {
-      yield* unjoined(body)
-      await ended
-    } finally {
       // If the consumer stops early, Kubo notices the closed connection and stops too.
-      limit.abort(readerLeft)
+      using sent = this.#send({ path, signal })
+      if ((await sent.head()).status === 200) yield* recycled(sent.content())
+      bodyOf(await responseOf(sent, {}))
+    } catch (error) {
+      throw this.#translate(error, signal)
     }
   }
 
   /** Yields the JSON document on each line of the response, with backpressure. @param options.idleMs time limit for the next line */
   async *stream<T>(path: string, schema: z.ZodType<T>, { signal, idleMs }: Abortable & { readonly idleMs?: number }): AsyncIterable<T> {
     using limit = new AbortScope([signal])
-    const timer = idleMs === undefined ? undefined : setTimeout(() => limit.abort(this.#timeout(idleMs)), idleMs).unref()
+    using timer = idleMs === undefined ? undefined : setTimeout(() => limit.abort(this.#timeout(idleMs)), idleMs).unref()
     const lines = new LineSplitter()
     let count = 0
     try {
-      for await (const chunks of this.chunks(path, limit))
-        for (const line of documentsOf(lines, chunks)) {
+      for await (const chunk of this.chunks(path, limit))
+        for (const line of documentsOf(lines, chunk)) {
           limit.signal.throwIfAborted()
           timer?.refresh()
           if (++count % linesPerTurn === 0) await nextTurn()
@@ -186,102 +170,17 @@ export class Transport implements AsyncDisposable {
       for (const line of lastDocumentOf(lines)) yield schema.parse(line)
     } catch (error) {
       throw this.#translate(error, limit.signal)
-    } finally {
-      clearTimeout(timer)
     }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#agent.destroy()
+    await this.#pool.destroy()
   }
 
-  /**
-   * Uses undici's dispatcher directly, because streams and combined signals would cost more than the rest of a pin. `onLine` has no
-   * backpressure, so a long list needs {@link stream}.
-   *
-   * @throws the signal's reason, `Stalled`, SyntaxError if a line is not JSON, or an error of undici
-   */
-  #dispatch({ path, file, signal, onLine, onBytes, bytesMax = bodyBytesMax, idleMs, shouldKeepWaiting }: Call): Promise<Response> {
-    if (signal?.aborted) return Promise.reject(signal.reason)
-    const { promise, resolve, reject } = Promise.withResolvers<Response>()
-    const lines = new LineSplitter()
-    const body: Buffer[] = []
-    let controller: Dispatcher.DispatchController | undefined
-    let status = 0
-    let length = 0
-    let progressLines = 0
-    let isSettled = false
-    const cleanUp = () => {
-      isSettled = true
-      clearTimeout(timer)
-      signal?.removeEventListener('abort', onAbort)
-    }
-    const fail = (reason: unknown) => {
-      cleanUp()
-      reject(reason)
-      controller?.abort(reason instanceof Error ? reason : new Error('aborted'))
-    }
-    const onAbort = () => fail(signal?.reason)
-    const onIdle = async () => {
-      const before = progressLines
-      const keepsWaiting = await shouldKeepWaiting?.()
-      if (isSettled) return
-      if (keepsWaiting || progressLines !== before) timer?.refresh()
-      else fail(new Stalled('no progress'))
-    }
-    const timer = idleMs === undefined ? undefined : setTimeout(() => void onIdle(), idleMs).unref()
-    signal?.addEventListener('abort', onAbort, { once: true })
-    const read = (documents: Iterable<unknown>) => {
-      for (const document of documents) {
-        if (!onLine?.(document)) continue
-        progressLines++
-        timer?.refresh()
-      }
-    }
-    this.#agent.dispatch(
-      {
-        origin: this.#origin,
-        path: path.startsWith('/') ? path : `/api/v0/${path}`,
-        method: 'POST',
-        headers: this.#headers,
-        ...(file && multipart(file, this.#headers))
-      },
-      {
-        onRequestStart(started) {
-          controller = started
-          // The call was aborted while it waited for a connection.
-          if (signal?.aborted) started.abort(signal.reason)
-        },
-        onResponseStart(_controller, statusCode) {
-          status = statusCode
-        },
-        onResponseData(flow, chunk) {
-          const limit = status === 200 ? bytesMax : bodyBytesMax
-          try {
-            if (onLine && status === 200) read(documentsOf(lines, [chunk]))
-            else if (onBytes && status === 200) onBytes(chunk, flow)
-            else if ((length += chunk.length) > limit) throw new ResponseTooLong(limit)
-            else body.push(chunk)
-          } catch (error) {
-            fail(error)
-          }
-        },
-        onResponseEnd(_controller, trailers) {
-          try {
-            read(lastDocumentOf(lines))
-            cleanUp()
-            resolve({ status, body: Buffer.concat(body), streamError: String(trailers?.['x-stream-error'] ?? '') })
-          } catch (error) {
-            fail(error)
-          }
-        },
-        onResponseError(_controller, error) {
-          cleanUp()
-          reject(error)
-        }
-      }
-    )
-    return promise
+  #send({ path, file, signal }: Call): HttpCall {
+    const { headers, body } = file ? multipart(file) : { headers: [], body: undefined }
+    const target = path.startsWith('/') ? path : `/api/v0/${path}`
+    return new HttpCall({ client: this.#pool }, { method: 'POST', path: target, headers: [...this.#headers, ...headers], body }, signal)
   }
 
   /** Makes the error for a Kubo that accepts connections but does not respond. */
@@ -309,17 +208,43 @@ export function badResponse(message: string): ClusterError {
   return new ClusterError({ code: 'kubo_error', status: 200, kuboCode: 0 }, message)
 }
 
-export class ResponseTooLong extends ClusterError {
-  constructor(bytesMax: number) {
-    super({ code: 'kubo_error', status: 200, kuboCode: 0 }, `Kubo sent more than ${bytesMax} bytes`)
-  }
-}
-
 class Stalled extends Error {}
 
 /** Tells whether a call was aborted because it made no progress for its `idleMs`. */
 export function hasStalled(error: unknown): boolean {
   return isFault(error, 'timeout') && error.cause instanceof Stalled
+}
+
+/**
+ * Reads the rest of a response. `onLine` has no backpressure, so a long list needs {@link Transport.stream}.
+ * @throws the signal's reason, `Stalled`, `ResponseTooLong`, SyntaxError if a line is not JSON, or an error of undici
+ */
+async function responseOf(sent: HttpCall, call: Omit<Call, 'path'>): Promise<Response> {
+  const { onLine, bytesMax = bodyBytesMax, idleMs, shouldKeepWaiting, mayTakeLong } = call
+  let progressLines = 0
+  const onIdle = async (): Promise<void> => {
+    const before = progressLines
+    if ((await shouldKeepWaiting?.()) || progressLines !== before) timer?.refresh()
+    else sent.abort(new Stalled('no progress'))
+  }
+  using timer = idleMs === undefined ? undefined : setTimeout(() => void onIdle(), idleMs).unref()
+  const read = (documents: Iterable<unknown>): void => {
+    for (const document of documents) {
+      if (!onLine?.(document)) continue
+      progressLines++
+      timer?.refresh()
+    }
+  }
+  const { status } = await sent.head()
+  if (isFromReverseProxy(status) && !(mayTakeLong && status === 504))
+    throw new Error(`a proxy in front of it answers with status ${status}`)
+  if (onLine && status === 200) {
+    const lines = new LineSplitter()
+    for await (const chunk of sent.content()) read(documentsOf(lines, chunk))
+    read(lastDocumentOf(lines))
+  }
+  const body = await sent.bytes(status === 200 ? bytesMax : bodyBytesMax)
+  return { status, body, streamError: streamErrorOf(sent.trailers) ?? '' }
 }
 
 /** @throws {@link KuboError} if Kubo has reported an error */
@@ -330,21 +255,21 @@ function bodyOf({ status, body, streamError }: Response): Buffer {
 }
 
 /** Returns the headers and the body of a form with one file. */
-function multipart(file: readonly Uint8Array[], headers: Readonly<Record<string, string>>) {
+function multipart(file: readonly Uint8Array[]): Pick<HttpRequest, 'headers' | 'body'> {
   const boundary = `flotilla${randomBytes(12).toString('hex')}`
   const head = `--${boundary}\r\nContent-Disposition: form-data; name="file"; filename="file"\r\nContent-Type: application/octet-stream\r\n\r\n`
   const parts = [Buffer.from(head), ...file, Buffer.from(`\r\n--${boundary}--\r\n`)]
   const length = parts.reduce((sum, part) => sum + part.length, 0)
   return {
-    headers: { ...headers, 'content-type': `multipart/form-data; boundary=${boundary}`, 'content-length': String(length) },
+    headers: ['content-type', `multipart/form-data; boundary=${boundary}`, 'content-length', String(length)],
     // Each part is a write, so small ones are joined. A copy of large ones would cause full garbage collections.
-    body: length < parts.length * joinedBytesMax ? Buffer.concat(parts) : (parts as unknown as Readable) // undici takes any iterable
+    body: length < parts.length * joinedBytesMax ? Buffer.concat(parts) : parts
   }
 }
 
-/** Yields the JSON documents whose lines the chunks complete. @throws SyntaxError */
-function* documentsOf(lines: LineSplitter, chunks: readonly Buffer[]): Iterable<unknown> {
-  for (const chunk of chunks) for (const line of lines.split(chunk)) if (line.length > 0) yield JSON.parse(line.toString())
+/** Yields the JSON documents whose lines the chunk completes. @throws SyntaxError */
+function* documentsOf(lines: LineSplitter, chunk: Buffer): Iterable<unknown> {
+  for (const line of lines.split(chunk)) if (line.length > 0) yield JSON.parse(line.toString())
 }
 
 /** @returns the last document, if no line break ended it @throws SyntaxError */

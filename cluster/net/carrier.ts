@@ -5,8 +5,10 @@
  * The side that opens a stream gets a ticket by a call: a random key, for one stream and a few seconds. That is the pre-shared key of a
  * TLS 1.3 handshake. So the link decides who may open streams, and a peer that does not know the call is never sent a handshake.
  */
+
 import assert from 'node:assert/strict'
 import { constants, randomBytes } from 'node:crypto'
+import { addAbortListener } from 'node:events'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { SecureContext, Server, TLSSocket } from 'node:tls'
@@ -192,7 +194,7 @@ export class Carrier implements Disposable {
     throw wasReachedLately ? error : this.#remember(peer, error)
   }
 
-  #connect(
+  async #connect(
     address: string,
     { stream, ticket, signal }: { stream: CarrierStream; ticket: Ticket; signal: AbortSignal }
   ): Promise<TLSSocket> {
@@ -206,14 +208,8 @@ export class Carrier implements Disposable {
       rejectUnauthorized: true,
       checkServerIdentity: () => new Error('it does not know the key')
     })
-    return new Promise((resolve, reject) => {
-      const abort = () => socket.destroy(signal.reason)
-      signal.addEventListener('abort', abort)
-      socket.on('error', reject).once('secureConnect', () => {
-        signal.removeEventListener('abort', abort)
-        resolve(socket)
-      })
-    })
+    using _abort = addAbortListener(signal, () => socket.destroy(signal.reason))
+    return await new Promise((resolve, reject) => socket.on('error', reject).once('secureConnect', () => resolve(socket)))
   }
 
   #remember(peer: PeerId, error: ClusterError): ClusterError {

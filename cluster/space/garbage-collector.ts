@@ -6,6 +6,7 @@
  * An operator chooses the moment of a collection, and accepts that all other blocks without a pin go. One that begins by itself has a
  * {@link Retention}, which keeps more.
  */
+import { addAbortListener } from 'node:events'
 import type { LeaseKind } from '../../src/api/leases.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
@@ -298,21 +299,17 @@ export class GarbageCollector {
     const wake = () => changed.resolve()
     using _waiting = tracker.prioritize(pin.cid, wake, { wantsProgress: false })
     using _changes = pinset.onChange(changes => changes.some(({ cid }) => cid === pin.cid) && wake())
-    signal?.addEventListener('abort', wake)
-    try {
-      // It may have failed or been cancelled before its blocks came.
-      await tracker.recover({ cid: pin.cid })
-      while (!(await tracker.hasPin(pin, { signal }))) {
-        const latest = await pinset.get(pin.cid)
-        if (latest?.mode !== pin.mode || !isOurs(latest)) return false
-        await changed.promise
-        signal?.throwIfAborted()
-        changed = Promise.withResolvers<void>()
-      }
-      return true
-    } finally {
-      signal?.removeEventListener('abort', wake)
+    using _abort = signal && addAbortListener(signal, wake)
+    // It may have failed or been cancelled before its blocks came.
+    await tracker.recover({ cid: pin.cid })
+    while (!(await tracker.hasPin(pin, { signal }))) {
+      const latest = await pinset.get(pin.cid)
+      if (latest?.mode !== pin.mode || !isOurs(latest)) return false
+      await changed.promise
+      signal?.throwIfAborted()
+      changed = Promise.withResolvers<void>()
     }
+    return true
   }
 }
 

@@ -3,10 +3,12 @@
  * the other, so one that must be fetched would delay the rest. Batches are therefore used only for content that was just uploaded
  * or offered, and while single pins have been quick.
  */
+
 import { nextBackoff } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { AbortScope } from '../../src/runtime/lifetime.ts'
 import { Recent } from '../../src/runtime/recent.ts'
-import { afterMicrotasks } from '../../src/runtime/shared-step.ts'
+import { afterMicrotasks, whenAllAbort } from '../../src/runtime/shared-step.ts'
 import type { Cid } from '../../src/types.ts'
 import type { Kubo } from '../kubo/kubo.ts'
 import type { NamedPin } from '../kubo/kubo-pin.ts'
@@ -155,12 +157,8 @@ export class PinBatches {
   async #send(members: readonly Member[]): Promise<void> {
     const { kubo, clock, onBatchBytes } = this.#parts
     this.#isInFlight = true
-    const end = new AbortController()
-    const endIfAllAborted = () => {
-      if (members.every(({ signal }) => signal.aborted)) end.abort(members[0]?.signal.reason)
-    }
-    for (const { signal } of members) signal.addEventListener('abort', endIfAllAborted)
-    endIfAllAborted()
+    using allAborted = whenAllAbort(members)
+    using end = new AbortScope([allAborted.signal])
     const timeout = clock.every(batchTimeoutMs, () => end.abort(new Error('one of the pins must be fetched')))
     let isPinned = false
     try {
@@ -186,7 +184,6 @@ export class PinBatches {
       }
     } finally {
       timeout[Symbol.dispose]()
-      for (const { signal } of members) signal.removeEventListener('abort', endIfAllAborted)
       this.#isInFlight = false
       for (const { settle } of members) settle(isPinned)
       if (this.#isFlushDue) this.#flush()

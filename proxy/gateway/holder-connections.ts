@@ -1,4 +1,5 @@
 /** Requests to the Kubo of one holder, on connections that are kept alive. */
+import { addAbortListener } from 'node:events'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { invalid } from '../../src/errors.ts'
@@ -27,14 +28,11 @@ export class HolderConnections implements Disposable {
       // The gateway may be closing an idle connection just now. Each repetition uses up one of those.
       const mayRepeat = this.#connections.hasOpenConnection
       const call = this.#connections.send(sent)
-      const abort = (): void => call.abort(signal.reason)
-      signal.addEventListener('abort', abort)
+      using _abort = addAbortListener(signal, () => call.abort(signal.reason))
       try {
         return responseOf(call, await call.head())
       } catch (error) {
         if (!mayRepeat) throw error
-      } finally {
-        signal.removeEventListener('abort', abort)
       }
     }
   }

@@ -2,6 +2,7 @@
  * Sends one request to a further gateway of the configuration. http-proxy makes the request, but does not write the response: it loses
  * trailers, keeps reading for clients that have left, and leaves the client waiting if Kubo aborts.
  */
+import { addAbortListener } from 'node:events'
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import util from 'node:util'
@@ -83,10 +84,10 @@ export class KuboProxy {
     signal.throwIfAborted()
     const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage | 'stale'>()
     let sent: ClientRequest | undefined
-    const abort = () => {
+    using _abort = addAbortListener(signal, () => {
       reject(signal.reason)
       sent?.destroy()
-    }
+    })
     const attempt: Attempt = Object.assign(new Readable({ read: () => attempt.push(null) }), {
       method,
       url: path,
@@ -98,16 +99,11 @@ export class KuboProxy {
         if (signal.aborted) outgoing.destroy()
       }
     })
-    signal.addEventListener('abort', abort)
-    try {
-      const options = { target: { ...gateway.target }, agent: gateway.agent }
-      this.#proxy.web(attempt as Readable as IncomingMessage, {} as ServerResponse, options, error =>
-        sent?.reusedSocket ? resolve('stale') : reject(error)
-      )
-      return await promise
-    } finally {
-      signal.removeEventListener('abort', abort)
-    }
+    const options = { target: { ...gateway.target }, agent: gateway.agent }
+    this.#proxy.web(attempt as Readable as IncomingMessage, {} as ServerResponse, options, error =>
+      sent?.reusedSocket ? resolve('stale') : reject(error)
+    )
+    return await promise
   }
 }
 

@@ -134,10 +134,8 @@ export class GatewayUpstream implements Disposable {
 
   async #sendNow(request: KuboRequest, source: Source, signal: AbortSignal, hasFallback: boolean): Promise<KuboResponse> {
     const { gateway } = source
-    const ended = new AbortController()
-    const abort = () => ended.abort(signal.reason)
     signal.throwIfAborted()
-    signal.addEventListener('abort', abort)
+    using ended = new AbortScope([signal])
     const onStall = (): void => this.#reportFailedRead(request, source)
     using _silence = watchSilence(gateway, { hasFallback: () => hasFallback, onStall, onSilent: error => ended.abort(error) })
     const headers = this.#gateways.isFallback(gateway) ? { ...request.headers, [failoverHeader]: 'yes' } : request.headers
@@ -150,8 +148,6 @@ export class GatewayUpstream implements Disposable {
       // Older Kubos repeat the decoded path in a header, so a visitor can cause a response with a control character, which no parser takes.
       if (!signal.aborted) gateway.record(error instanceof Error && error.name === 'HTTPParserError')
       throw error
-    } finally {
-      signal.removeEventListener('abort', abort)
     }
   }
 

@@ -14,6 +14,8 @@ export interface FormListener {
 
 /** The rest of a longer head is not passed on. */
 const headBytesMax = 16 << 10
+/** The longest delimiter that RFC 2046 allows has this many bytes. */
+const searchedBytesMax = 74
 const lineFeed = Buffer.from('\n')
 
 export class FormParts {
@@ -41,7 +43,7 @@ export class FormParts {
   /** @returns the position of the next byte to read */
   #readContent(bytes: Buffer, at: number): number {
     const delimiter = this.#delimiter
-    const found = bytes.indexOf(delimiter, at)
+    const found = indexOfDelimiter(bytes, delimiter, at)
     const begun = found === -1 ? bytes.indexOf(delimiter.readUInt8(0), Math.max(at, bytes.length - delimiter.length + 1)) : found
     const end = begun === -1 ? bytes.length : begun
     this.#listener.onContent?.(bytes.subarray(at, end))
@@ -71,6 +73,14 @@ export class FormParts {
     if (endsHead) this.#listener.onPart(head)
     return end
   }
+}
+
+/** The client chooses both the content and the delimiter, and Node's search for a long one can take the product of their lengths. */
+function indexOfDelimiter(bytes: Buffer, delimiter: Buffer, from: number): number {
+  const searched = delimiter.subarray(0, searchedBytesMax)
+  let at = bytes.indexOf(searched, from)
+  while (at !== -1 && !bytes.subarray(at, at + delimiter.length).equals(delimiter)) at = bytes.indexOf(searched, at + 1)
+  return at
 }
 
 /** The path of a part, decoded and cleaned as by Kubo. It begins with a slash, and no other ends it. */

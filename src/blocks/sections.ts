@@ -32,8 +32,7 @@ export function blockOfSection(section: Uint8Array): Block {
   return { cid, bytes: section.subarray(length) }
 }
 
-/** A stream of bytes, whose chunks may come in groups (`unjoined`). */
-export type Chunks = AsyncIterable<Uint8Array | readonly Uint8Array[]> | Iterable<Uint8Array>
+export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
 /** Returns memory for a section, which need not be cleared. */
 export type Allocate = (length: number) => Uint8Array
@@ -58,12 +57,8 @@ export class SectionReader {
     return this.#lengthBytes === 0
   }
 
-  /** The sections that the chunks complete, without their lengths. @throws ClusterError `invalid`, before memory is taken for a section */
-  *push(chunks: Uint8Array | readonly Uint8Array[]): Generator<Uint8Array, void, undefined> {
-    for (const chunk of chunks instanceof Uint8Array ? [chunks] : chunks) yield* this.#split(chunk)
-  }
-
-  *#split(chunk: Uint8Array): Generator<Uint8Array, void, undefined> {
+  /** Yields the sections that the chunk completes, without their lengths. @throws ClusterError `invalid`, before memory is taken for one */
+  *push(chunk: Uint8Array): Generator<Uint8Array, void, undefined> {
     for (let at = 0; at < chunk.length;) {
       if (this.#partial === undefined) {
         const byte = chunk[at++] ?? 0

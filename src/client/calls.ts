@@ -214,7 +214,7 @@ export class HttpCalls implements AsyncDisposable {
   async *decoded<T>(path: string, call: Call, decode: (chunks: Chunks) => AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
     const { body, server } = await this.request(path, call)
     try {
-      yield* decode(body.unjoined?.() ?? body)
+      yield* decode(body)
     } catch (error) {
       if (!call.signal?.aborted) this.#skip(server)
       if (!isFault(error, 'invalid')) throw explained(error, server, call)

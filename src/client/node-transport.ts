@@ -3,7 +3,6 @@
 import { Readable } from 'node:stream'
 import { messageOf } from '../errors.ts'
 import { Agent, watchedConnector } from '../runtime/http-agent.ts'
-import { unjoined } from '../runtime/unjoined.ts'
 import {
   type FormRequest,
   type HttpReply,
@@ -46,7 +45,6 @@ export class NodeTransport implements HttpTransport {
       })
       // The answer may end before the whole body is sent.
       if (readable) reply.body.once('close', () => readable.destroy())
-      Object.assign(reply.body, { unjoined: () => unjoined(reply.body) })
       return reply
     } catch (error) {
       readable?.destroy()

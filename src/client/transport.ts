@@ -34,7 +34,6 @@ export interface HttpReply {
   readonly body: AsyncIterable<Uint8Array> & {
     text(): Promise<string>
     dump(): Promise<void>
-    unjoined?(): AsyncIterable<readonly Uint8Array[]>
   }
 }
 

@@ -19,6 +19,12 @@ export class KuboError extends ClusterError {
   }
 }
 
+/** The error of a command that has failed after its response began. Kubo sends it as UTF-8. @param trailers names and values alternate */
+export function streamErrorOf(trailers: readonly string[]): string | undefined {
+  const value = trailers.find((_, at) => at % 2 === 1 && trailers[at - 1]?.toLowerCase() === 'x-stream-error')
+  return value ? Buffer.from(value, 'latin1').toString('utf8') : undefined
+}
+
 /** @returns `undefined` if the text is not JSON */
 export function jsonOf(text: string): unknown {
   return tryParse(() => JSON.parse(text))

@@ -94,6 +94,14 @@ export function joined(pieces: readonly Buffer[], length: number): Buffer {
   return buffer.subarray(0, length)
 }
 
+/** Yields the chunks, and recycles each when the next one is read. */
+export async function* recycled(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+  for await (const chunk of chunks) {
+    yield chunk
+    recycle(chunk)
+  }
+}
+
 /** Call when nothing will read `chunk` again. Any buffer may be given. A chunk that is not recycled is left to the garbage collector. */
 export function recycle(chunk: Uint8Array): void {
   const buffer = lent.get(chunk.buffer)

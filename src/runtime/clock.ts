@@ -1,4 +1,5 @@
 /** Time as a parameter, so that tests can control it. */
+import { AbortScope } from './lifetime.ts'
 
 export interface Clock {
   /** Unix milliseconds: for timestamps that people read, never for durations. */
@@ -15,11 +16,7 @@ export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   sleep: (ms, { signal } = {}) => sleep(ms, signal),
-  every(ms, run) {
-    const timer = setInterval(run, ms)
-    timer.unref()
-    return { [Symbol.dispose]: () => clearInterval(timer) }
-  }
+  every: (ms, run) => setInterval(run, ms).unref()
 }
 
 /** As `clock.every`, with a coalesced timer: the first call comes up to half a second late. For timers that run all the time. */
@@ -108,14 +105,7 @@ export async function sleepUnlessWoken(
   { woken, signal }: { readonly woken: Promise<void>; readonly signal?: AbortSignal | undefined }
 ): Promise<void> {
   signal?.throwIfAborted()
-  const timer = new AbortController()
-  const end = () => timer.abort(awake)
-  signal?.addEventListener('abort', end)
-  try {
-    await Promise.race([clock.sleep(ms, { signal: timer.signal }).catch(() => {}), woken])
-  } finally {
-    signal?.removeEventListener('abort', end)
-    end()
-  }
+  using timer = new AbortScope([signal])
+  await Promise.race([clock.sleep(ms, timer).catch(() => {}), woken]).finally(() => timer.abort(awake))
   signal?.throwIfAborted()
 }

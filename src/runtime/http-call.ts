@@ -1,7 +1,10 @@
-/** One HTTP request and its response, on a connection of `http-connections.ts`. The response is read no faster than it is used. */
+/** One HTTP request and its response, on a client or a pool of undici. The response is read no faster than it is used. */
 import type { Duplex } from 'node:stream'
 import type { Dispatcher } from 'undici'
+import { ClusterError } from '../errors.ts'
 import { chunkBytes, joined, recycle } from './chunks.ts'
+
+type Pieces = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>
 
 export interface HttpRequest {
   readonly method: string
@@ -10,7 +13,7 @@ export interface HttpRequest {
   /** Names and values alternate; bytes as Latin-1. */
   readonly headers: readonly string[]
   /** It is sent in chunks, unless the headers state its length. If it throws, the request is cut off: see {@link HttpCall.cutOff}. */
-  readonly body?: AsyncIterable<Uint8Array | string> | undefined
+  readonly body?: Uint8Array | Pieces | undefined
   /** Until its response begins, `HttpConnections.failWaiting` ends the call. */
   readonly endsWithOutage?: boolean
 }
@@ -24,10 +27,10 @@ export interface ResponseHead {
 
 export interface HttpConnection {
   readonly client: Pick<Dispatcher, 'dispatch'>
-  /** The socket that the client has opened last. */
-  readonly socket: Duplex | undefined
+  /** The socket that the client has opened last. Without it, a call cannot be cut off or half-closed. */
+  readonly socket?: Duplex | undefined
   /** Called once, when the call has ended. @param isReusable whether the connection can carry another request */
-  release(isReusable: boolean): void
+  release?(isReusable: boolean): void
 }
 
 /** A line that is no chunk size. It makes the reader of a chunked body fail. */
@@ -35,6 +38,13 @@ export const brokenChunk = 'x\r\n'
 
 /** One object for all calls, because creating an error takes longer than a small call. */
 const disposed = new Error('the response is no longer needed')
+
+/** Only answers of Kubo are read as a whole. */
+export class ResponseTooLong extends ClusterError {
+  constructor(bytesMax: number) {
+    super({ code: 'kubo_error', status: 200, kuboCode: 0 }, `Kubo sent more than ${bytesMax} bytes`)
+  }
+}
 
 /** Disposing of a call that is not complete closes its connection, which ends the work of the server. */
 export class HttpCall implements Disposable {
@@ -72,8 +82,9 @@ export class HttpCall implements Disposable {
       return
     }
     signal?.addEventListener('abort', this.#onAbort)
+    const sent = body === undefined || body instanceof Uint8Array ? body : this.#send(body)
     // undici's types lack async iterables and read-only lists. Without `reset`, it would close the connection after each HEAD request.
-    const options = { method, path, headers, body: body && this.#send(body), reset: false } as unknown as Dispatcher.DispatchOptions
+    const options = { method, path, headers, body: sent, reset: false } as unknown as Dispatcher.DispatchOptions
     connection.client.dispatch(options, this.#handler())
   }
 
@@ -121,16 +132,17 @@ export class HttpCall implements Disposable {
     for (let bytes = await this.read(); bytes !== undefined; bytes = await this.read()) yield bytes
   }
 
-  /** The rest of the body in one piece. @throws as {@link read}, and if it is longer than `bytesMax` */
+  /** The rest of the body in one piece. @throws as {@link read}; {@link ResponseTooLong} */
   async bytes(bytesMax: number): Promise<Buffer> {
     const pieces: Buffer[] = []
-    let length = 0
-    for await (const bytes of this.content()) {
+    for (let length = 0, bytes = await this.read(); bytes !== undefined; bytes = await this.read()) {
       length += bytes.length
-      if (length > bytesMax) throw new Error(`the response is larger than ${bytesMax} bytes`)
+      if (length > bytesMax) throw new ResponseTooLong(bytesMax)
       pieces.push(bytes)
     }
-    return Buffer.concat(pieces)
+    const body = Buffer.concat(pieces)
+    pieces.forEach(recycle)
+    return body
   }
 
   /**
@@ -171,6 +183,8 @@ export class HttpCall implements Disposable {
     return {
       onRequestStart: controller => {
         this.#controller = controller
+        // The call has ended while it waited for a connection.
+        if (this.#outcome !== undefined) controller.abort(disposed)
       },
       onRequestSent: () => {
         this.#request = 'sent'
@@ -198,7 +212,7 @@ export class HttpCall implements Disposable {
   }
 
   /** undici would close the connection if the body threw, and would mark the body as whole if it just ended. So a cut-off body does neither. */
-  async *#send(body: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array | string, void, undefined> {
+  async *#send(body: Pieces): AsyncGenerator<Uint8Array | string, void, undefined> {
     const { socket } = this.#connection
     try {
       for await (const piece of body) {
@@ -233,7 +247,8 @@ export class HttpCall implements Disposable {
     if (this.#outcome !== undefined) return
     this.#outcome = outcome
     this.#signal?.removeEventListener('abort', this.#onAbort)
-    this.#connection.release(outcome === 'complete' && this.#request === 'sent' && !this.#isHalfClosed)
+    if (outcome !== 'complete') this.#controller?.abort(disposed)
+    this.#connection.release?.(outcome === 'complete' && this.#request === 'sent' && !this.#isHalfClosed)
     this.#wake()
   }
 }

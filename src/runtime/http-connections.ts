@@ -71,11 +71,11 @@ export class HttpConnections implements Disposable {
 /** Its client opens a new socket whenever the last one has closed. */
 class Connection implements HttpConnection {
   readonly client: Client
-  readonly release: HttpConnection['release']
+  readonly release: (isReusable: boolean) => void
   socket: Duplex | undefined
   call: HttpCall | undefined
 
-  constructor(connect: Connect, { ms }: IdleLimits, release: HttpConnection['release']) {
+  constructor(connect: Connect, { ms }: IdleLimits, release: Connection['release']) {
     const connector: buildConnector.connector = (_target, onConnected) =>
       void Promise.try(connect).then(
         socket => {

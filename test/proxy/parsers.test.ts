@@ -7,6 +7,7 @@ import type { IncomingMessage } from 'node:http'
 import { test } from 'node:test'
 import { Authentication } from '../../proxy/http/auth.ts'
 import { defaultCors, foreignRefusal } from '../../proxy/http/cors.ts'
+import { FormParts } from '../../proxy/http/form-parts.ts'
 import { HostNames } from '../../proxy/http/host-names.ts'
 import { forKubo } from '../../proxy/kubo/access/origins.ts'
 import { ProxySecrets } from '../../proxy/kubo/access/proxy-secrets.ts'
@@ -50,6 +51,12 @@ const kuboReaders: Readonly<Record<string, Reader>> = {
     // Nearly the boundary, again and again, makes a search for it careless.
     const nearly = `\r\n--${boundary.slice(0, -1)}?`.repeat(12)
     return argumentsOfBody(requestOf(`--${boundary}\r\n\r\n\r\n${nearly}${text}`), boundary)
+  },
+  'a form whose content repeats its long boundary': ({ length }) => {
+    const [boundary, lineEnds] = ['b'.repeat(length / 8), '\n'.repeat(length)]
+    new FormParts(boundary, { onPart() {} }).read(
+      Buffer.from(`${`\n--${boundary.slice(0, 40)}`.repeat(60)}${lineEnds}${'b'.repeat(length)}`)
+    )
   },
   'a secret': text => access.allows('/', ['Authorization', text]),
   'a host name': text => names.refusal({ host: text, referer: '' })

@@ -153,7 +153,7 @@ export class EtcdConnection implements Disposable {
     stream.on('data', (bytes: Buffer) => {
       for (const message of frames.add(bytes)) answer = message
     })
-    const timer = setTimeout(() => {
+    using _timer = setTimeout(() => {
       this.#drop(session, new Error(`no answer within ${timeoutMs} ms`))
       stream.close(cancel)
     }, timeoutMs)
@@ -169,8 +169,6 @@ export class EtcdConnection implements Disposable {
     } catch (error) {
       signal?.throwIfAborted()
       throw error
-    } finally {
-      clearTimeout(timer)
     }
   }
 

@@ -3,17 +3,18 @@
  * `getBlockSizes`), reads no message of more than 4 MiB, and can be held up by a frozen node. An empty block follows from its CID, and the
  * others come from the members. `pin/add` goes on meanwhile, and still decides alone that a copy is whole. Clients' reads are served alike.
  */
+
 import { blockCid } from '../../../src/blocks/cids.ts'
 import type { Block, SizedBlock } from '../../../src/blocks/types.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
+import { ResponseTooLong } from '../../../src/runtime/http-call.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../../src/runtime/lifetime.ts'
 import type { Log } from '../../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../../src/types.ts'
 import type { Bitswap } from '../../kubo/bitswap.ts'
 import type { BlockBatches } from '../../kubo/block-batches.ts'
 import type { LocalBlocks } from '../../kubo/local-blocks.ts'
-import { ResponseTooLong } from '../../kubo/transport.ts'
 import { blockBytesMax, OversizedBlocks, type RunningFetch } from './oversized-blocks.ts'
 import { emptyFile, overdueMs, type Want, Wantlist } from './wantlist.ts'
 

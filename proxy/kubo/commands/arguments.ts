@@ -1,6 +1,7 @@
 /** Arguments of commands, in the path, the query and the body: `pipe-list | ipfs pin add` sends them as the lines of a file in a multipart form. */
 import { invalid } from '../../../src/errors.ts'
 import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
+import { FormParts } from '../../http/form-parts.ts'
 import type { Exchange } from '../http/exchange.ts'
 import { headerOf } from '../http/head.ts'
 
@@ -47,45 +48,27 @@ export function formOf(headers: readonly string[]): { readonly boundary: string 
  * @throws ClusterError `invalid` if the body is too long or incomplete
  */
 export async function argumentsOfBody(exchange: Pick<Exchange, 'body'>, boundary: string): Promise<readonly string[]> {
-  // Copies the bytes: a chunk of one byte would keep the 64 KiB of its read in memory.
-  const body = new GrowingBytes()
+  // The bytes are copied, because a chunk of one byte would keep the 64 KiB of its read in memory.
+  const content = new GrowingBytes()
+  let parts = 0
+  let firstPart: string | undefined
+  const form = new FormParts(boundary, {
+    onPart: () => parts++,
+    onContent: bytes => parts === 1 && content.add(bytes),
+    onPartEnd() {
+      if (parts === 1) firstPart ??= content.take().toString()
+    }
+  })
+  let bodyBytes = 0
   for await (const bytes of exchange.body()) {
-    if (body.length + bytes.length > bodyBytesMax) throw invalid('too many arguments in one request: the limit is 16 MiB')
-    body.add(bytes)
+    bodyBytes += bytes.length
+    if (bodyBytes > bodyBytesMax) throw invalid('too many arguments in one request: the limit is 16 MiB')
+    form.read(bytes)
   }
-  return linesOfPart(firstPart(body.take(), boundary))
+  return linesOf(firstPart ?? '')
 }
 
-/** `undefined` if the form has no complete part. */
-function firstPart(body: Buffer, boundary: string): string | undefined {
-  const delimiter = Buffer.from(`--${boundary}`, 'latin1')
-  const opening = lineThatBegins(body, Buffer.concat([delimiter, Buffer.from('\r\n')]), 0)
-  if (opening === -1) return undefined
-  const headEnd = body.indexOf('\r\n\r\n', opening)
-  const start = headEnd === -1 ? -1 : headEnd + 4
-  // The search begins in the line end of the headers, because a part without content has no other.
-  const end = start === -1 ? -1 : lineThatBegins(body, delimiter, start)
-  return end === -1 ? undefined : body.toString('utf8', start, Math.max(start, end - 2))
-}
-
-/**
- * Index of the first line from `from` on that begins with `text`; -1 if there is none. Only beginnings of lines are compared. The client chooses both body
- * and boundary, and a search at every byte could take the product of their lengths.
- */
-function lineThatBegins(body: Buffer, text: Buffer, from: number): number {
-  for (let at = from; at !== -1; at = afterLine(body, at)) {
-    if (body[at] === text[0] && body.subarray(at, at + text.length).equals(text)) return at
-  }
-  return -1
-}
-
-function afterLine(body: Buffer, from: number): number {
-  const end = body.indexOf('\r\n--', from)
-  return end === -1 ? -1 : end + 2
-}
-
-function linesOfPart(text: string | undefined): readonly string[] {
-  if (text === undefined || text === '') return []
+function linesOf(text: string): readonly string[] {
   const lines = text.split('\n').map(line => line.replace(/\r$/, ''))
   if (lines.at(-1) === '') lines.pop()
   return lines

@@ -1,9 +1,9 @@
 /** Kubo's answer to an upload, and the uploads whose client has left before Kubo was done. */
 
+import { streamErrorOf } from '../../../src/kubo/kubo-error.ts'
 import { LineSplitter } from '../../../src/kubo/lines.ts'
 import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
 import { AbortScope, type Tasks, unlessAborted } from '../../../src/runtime/lifetime.ts'
-import { streamErrorOf } from '../http/head.ts'
 
 /** With this many lines waiting for the cluster, Kubo's answer is read no further. */
 const linesAhead = 256

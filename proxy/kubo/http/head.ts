@@ -39,9 +39,3 @@ export function endToEndHeaders(headers: readonly string[]): Header[] {
 export function hasBody({ headers }: RequestHead): boolean {
   return headerOf(headers, 'transfer-encoding') !== undefined || Number(headerOf(headers, 'content-length')) > 0
 }
-
-/** The error of a command that has failed after its response began. Kubo sends it as UTF-8. */
-export function streamErrorOf(trailers: readonly string[]): string | undefined {
-  const value = headerOf(trailers, 'x-stream-error')
-  return value ? Buffer.from(value, 'latin1').toString('utf8') : undefined
-}

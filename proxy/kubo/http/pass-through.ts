@@ -2,9 +2,12 @@
  * Passes a request to Kubo, and Kubo's response back. Both bodies flow at the same time, and nothing waits for the end of either. So early
  * refusals, progress lines, trailers and endless streams reach the client as Kubo sends them.
  */
+
+import { addAbortListener } from 'node:events'
 import type { ClusterError } from '../../../src/errors.ts'
+import { streamErrorOf } from '../../../src/kubo/kubo-error.ts'
 import type { Exchange } from './exchange.ts'
-import { endToEndHeaders, type Header, hasBody, headerOf, type RequestHead, streamErrorOf } from './head.ts'
+import { endToEndHeaders, type Header, hasBody, headerOf, type RequestHead } from './head.ts'
 import type { Upstream } from './upstream.ts'
 
 /** Follows a call that passes to Kubo. */
@@ -50,7 +53,7 @@ export async function passThrough(exchange: Exchange, options: PassOptions): Pro
   using call = upstream.send({ method: head.method, path: head.target, headers: head.headers, body, endsWithOutage: true })
   // A client that has only closed its sending side may still read, so Kubo decides what becomes of its call.
   exchange.onCancel(reason => (response.isOver ? call.abort(reason) : call.halfClose()))
-  for (const { signal } of listeners) if (signal) whenAborted(signal, () => call.abort(signal.reason))
+  for (const { signal } of listeners) if (signal) addAbortListener(signal, () => call.abort(signal.reason))
   let isWaitingForClient = false
   using stall = setTimeout(() => {
     if (!isWaitingForClient) for (const listener of listeners) listener.onStall?.()
@@ -81,9 +84,4 @@ export async function passThrough(exchange: Exchange, options: PassOptions): Pro
 function outcomeOf(status: number, trailers: readonly string[]): Outcome {
   if (status >= 300 && status < 500) return 'refused'
   return status === 500 || streamErrorOf(trailers) !== undefined ? 'failed' : 'succeeded'
-}
-
-function whenAborted(signal: AbortSignal, run: () => void): void {
-  if (signal.aborted) run()
-  else signal.addEventListener('abort', run, { once: true })
 }

@@ -2,14 +2,13 @@
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { ClusterError, messageOf } from '../../../src/errors.ts'
-import { jsonOf, KuboError } from '../../../src/kubo/kubo-error.ts'
+import { jsonOf, KuboError, streamErrorOf } from '../../../src/kubo/kubo-error.ts'
 import { byteLinesOf } from '../../../src/kubo/lines.ts'
 import { closeWhenDead } from '../../../src/runtime/dead-connections.ts'
 import type { HttpCall, HttpRequest } from '../../../src/runtime/http-call.ts'
 import { HttpConnections, type IdleLimits } from '../../../src/runtime/http-connections.ts'
 import { Listeners } from '../../../src/runtime/listeners.ts'
 import { kuboAddress } from '../../../src/text/address.ts'
-import { streamErrorOf } from './head.ts'
 import { KuboSocket, type KuboTarget } from './kubo-socket.ts'
 
 /** Maximum of a response that is read as a whole. */

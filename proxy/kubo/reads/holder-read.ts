@@ -3,7 +3,9 @@
  * then this peer's Kubo, each from the position that the client has reached. A silent one is not given up, because it may only be slow:
  * the first that has something new for the client goes on, and the other calls are ended.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
+import { streamErrorOf } from '../../../src/kubo/kubo-error.ts'
 import type { HttpCall, ResponseHead } from '../../../src/runtime/http-call.ts'
 import type { PeerId } from '../../../src/types.ts'
 import { ContinuedRead } from '../../http/continued-read.ts'
@@ -11,7 +13,7 @@ import { deadlineExceeded } from '../commands/call.ts'
 import { CommandAnswer } from '../commands/command-answer.ts'
 import { beginResponse } from '../failover/member-relay.ts'
 import type { Exchange } from '../http/exchange.ts'
-import { endToEndHeaders, type Header, streamErrorOf } from '../http/head.ts'
+import { endToEndHeaders, type Header } from '../http/head.ts'
 import { changedQuery, splitTarget } from '../http/target.ts'
 import type { ContentRead } from './content-read.ts'
 import type { ReadTimeout } from './read-timeout.ts'

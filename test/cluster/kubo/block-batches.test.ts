@@ -30,7 +30,7 @@ for (const fault of ['a full disk', 'a collection that takes the list', 'an expo
         return dags.blocks.get(cid) ?? Promise.reject(failure(`ipld: could not find ${cid}`))
       },
       async *chunks() {
-        yield [Buffer.from(carHeader())]
+        yield Buffer.from(carHeader())
         if (fault === 'an export that fails') throw new KuboError(200, 'block was not found locally (offline)')
       }
     })
@@ -52,10 +52,10 @@ test('the slower export is asked only for what follows a missing block, also if 
     async *chunks(path) {
       const [links, isLocalOnly] = [linksOf(list), path.includes('local-only')]
       exports.push([links.length, isLocalOnly])
-      yield [carHeader(), sectionHead(list), list.bytes].map(part => Buffer.from(part))
+      yield* [carHeader(), sectionHead(list), list.bytes].map(part => Buffer.from(part))
       for (const cid of links) {
         const bytes = dags.blocks.get(cid)
-        if (bytes !== undefined) yield [sectionHead({ cid, bytes }), bytes].map(part => Buffer.from(part))
+        if (bytes !== undefined) yield* [sectionHead({ cid, bytes }), bytes].map(part => Buffer.from(part))
         else if (!isLocalOnly) return
       }
     }

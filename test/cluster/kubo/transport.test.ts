@@ -72,13 +72,13 @@ test('an endless response is read no faster than it is used, and ends when its r
     send()
   }, owned)
   let readBytes = 0
-  for await (const chunks of transport.chunks('dag/export', {})) {
+  for await (const chunk of transport.chunks('dag/export', {})) {
     if (readBytes === 0) {
       await sleep(300)
       // The buffers of the kernel hold some megabytes.
       assert.ok(sentBytes < 32 << 20, `${sentBytes} bytes were sent`)
     }
-    for (const { length } of chunks) readBytes += length
+    readBytes += chunk.length
     if (readBytes > 64 << 20) break
   }
   await until('the connection is closed', () => isClosed)

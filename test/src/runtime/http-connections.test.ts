@@ -7,14 +7,20 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { readsChunks, recycled } from '../../../src/runtime/chunks.ts'
 import { HttpConnections } from '../../../src/runtime/http-connections.ts'
+import fc from '../../support/fast-check.ts'
 import { until } from '../../support/until.ts'
 
 async function openWorld(listener: RequestListener, { idle = 8 } = {}) {
   const server = Object.assign(createServer(listener), { httpAllowHalfOpen: true }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const sockets: Socket[] = []
-  const open = () => sockets[sockets.push(connect((server.address() as AddressInfo).port, '127.0.0.1')) - 1] as Socket
+  const open = () => {
+    const socket: Socket = connect({ port: (server.address() as AddressInfo).port, host: '127.0.0.1', onread: readsChunks(() => socket) })
+    sockets.push(socket)
+    return socket
+  }
   const connections = new HttpConnections(open, { count: idle, ms: 60_000 })
   return {
     server,
@@ -33,7 +39,7 @@ test('calls in turn share a connection, and of a burst only the allowed number s
   assert.equal(world.sockets.length, 1)
   await Promise.all(Array.from({ length: 10 }, () => world.post().bytes(4)))
   await until('the others are closed', () => world.sockets.filter(({ destroyed }) => !destroyed).length === 2)
-  await assert.rejects(world.post().bytes(3), /larger than 3 bytes/)
+  await assert.rejects(world.post().bytes(3), /more than 3 bytes/)
 })
 
 test('the response arrives while the body is still being sent', async () => {
@@ -111,4 +117,39 @@ test('disposing of a call closes its connection', async () => {
   call[Symbol.dispose]()
   await closed.promise
   await assert.rejects(call.read(), /no longer needed/)
+})
+
+test('responses that share recycled memory keep their bytes and trailers, in whatever pieces they arrive', async () => {
+  const piece = fc.record({ bytes: fc.integer({ min: 1, max: 300_000 }), pauseMs: fc.nat(2) })
+  const download = fc.record({ pieces: fc.array(piece, { minLength: 1, maxLength: 6 }), trailerCut: fc.nat(30), readerMs: fc.nat(2) })
+  await fc.assert(
+    fc.property(fc.array(download, { minLength: 2, maxLength: 6 }), async downloads => {
+      const contents = downloads.map(({ pieces }) => pieces.map(({ bytes }) => randomBytes(bytes)))
+      using world = await openWorld(async ({ headers, socket }) => {
+        const number = Number(headers.number)
+        const { pieces = [], trailerCut = 0 } = downloads[number] ?? {}
+        const end = `0\r\nX-Stream-Error: the end of download ${number}\r\n\r\n`
+        socket.write('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n')
+        for (const [at, bytes] of (contents[number] ?? []).entries()) {
+          await sleep(pieces[at]?.pauseMs)
+          const beginningOfEnd = at === pieces.length - 1 ? end.slice(0, trailerCut) : ''
+          socket.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from(`\r\n${beginningOfEnd}`)]))
+        }
+        await sleep(5)
+        socket.write(end.slice(trailerCut))
+      })
+      const reads = downloads.map(async ({ readerMs }, number) => {
+        using call = world.post(undefined, ['number', String(number)])
+        const received: Buffer[] = []
+        for await (const bytes of recycled(call.content())) {
+          if (readerMs > 0) await sleep(readerMs)
+          received.push(Buffer.from(bytes))
+        }
+        assert.ok(Buffer.concat(received).equals(Buffer.concat(contents[number] ?? [])))
+        assert.deepEqual(call.trailers, ['X-Stream-Error', `the end of download ${number}`])
+      })
+      await Promise.all(reads)
+    }),
+    { numRuns: 30 }
+  )
 })

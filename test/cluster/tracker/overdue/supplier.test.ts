@@ -1,9 +1,10 @@
 /** Which members are asked for overdue blocks, and when. Real Kubos are in test/e2e/overdue-blocks.test.ts. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ResponseTooLong } from '../../../../cluster/kubo/transport.ts'
 import { type MemberKubos, Supplier } from '../../../../cluster/tracker/overdue/supplier.ts'
 import { KuboError } from '../../../../src/kubo/kubo-error.ts'
+import { ResponseTooLong } from '../../../../src/runtime/http-call.ts'
 import { Tasks } from '../../../../src/runtime/lifetime.ts'
 import { openLog } from '../../../../src/runtime/log.ts'
 import type { Cid, PeerId } from '../../../../src/types.ts'
