@@ -3,6 +3,7 @@
 import widthOf from 'string-width'
 import type { Json } from '../src/api/json/fields.ts'
 import { refused } from '../src/errors.ts'
+import { TextBatcher } from '../src/runtime/text-batcher.ts'
 import { formatSize } from '../src/text/size.ts'
 import type { Transfer } from '../src/types.ts'
 
@@ -54,19 +55,14 @@ export function printLines(lines: readonly string[]): void {
  * @param lineOf returns JSON, or text that is already {@link visible}
  */
 export async function printEach<T>(items: AsyncIterable<T> | Iterable<T>, lineOf: (item: T) => string): Promise<void> {
-  let pending = ''
-  const flush = (): void => {
+  const lines = new TextBatcher(text => {
     clearProgress()
-    if (pending !== '') process.stdout.write(pending)
-    pending = ''
-  }
+    process.stdout.write(text)
+  })
   try {
-    for await (const item of items) {
-      if (pending === '') setImmediate(flush)
-      pending += `${lineOf(item)}\n`
-    }
+    for await (const item of items) lines.add(`${lineOf(item)}\n`)
   } finally {
-    flush()
+    lines.flush()
   }
 }
 

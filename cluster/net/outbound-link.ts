@@ -2,6 +2,7 @@
  * This peer's side of a link: its calls and messages to one other peer. They have a stream each, on one connection, so a heartbeat never
  * waits behind a large answer. For the other direction the other peer has a link of its own.
  */
+import { addAbortListener } from 'node:events'
 import type { Stream } from '@libp2p/interface'
 import { ClusterError, invalid } from '../../src/errors.ts'
 import type { PeerId } from '../../src/types.ts'
@@ -71,11 +72,8 @@ export class OutboundLink {
   static async open(parts: OutboundLinkParts, hello: Hello, signal: AbortSignal): Promise<OutboundLink> {
     const link = new OutboundLink(parts, hello.clusterId)
     link.sendHello(hello)
-    const late = () => link.close('it accepts the streams, but sends no hello in time')
-    if (signal.aborted) late()
-    signal.addEventListener('abort', late, { once: true })
+    using _limit = addAbortListener(signal, () => link.close('it accepts the streams, but sends no hello in time'))
     await link.#handshakeDone.promise.finally(() => {
-      signal.removeEventListener('abort', late)
       if (link.#hello !== undefined) parts.onHello(link.#hello)
     })
     return link

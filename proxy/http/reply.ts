@@ -15,11 +15,11 @@ import {
 import type { Json } from '../../src/api/json/fields.ts'
 import { first as firstOf, type Query } from '../../src/api/json/options.ts'
 import { ClusterError, type Fault, messageOf } from '../../src/errors.ts'
+import { TextBatcher } from '../../src/runtime/text-batcher.ts'
 import { endWithUnreadBody, resetLater } from './closing.ts'
 import { httpStatusOf } from './faults.ts'
 import { waitForDrain } from './reader.ts'
 import { logOf, requestIdHeader } from './request-log.ts'
-import { TextBatcher } from './text-batcher.ts'
 
 /** Characters that are buffered before a write. */
 const flushAt = 64 * 1024

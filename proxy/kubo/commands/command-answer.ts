@@ -5,7 +5,7 @@
 import type { Reader } from '../../../src/api/call-options.ts'
 import { retryAfterSeconds } from '../../../src/api/json/fault.ts'
 import { ClusterError, type Fault, isFault, messageOf } from '../../../src/errors.ts'
-import { TextBatcher } from '../../http/text-batcher.ts'
+import { TextBatcher } from '../../../src/runtime/text-batcher.ts'
 import type { Header } from '../http/head.ts'
 import { headerText, type ResponseWriter } from '../http/response-writer.ts'
 import type { Format } from './call.ts'

@@ -1,4 +1,4 @@
-/** Joins the texts of one tick of the event loop into one chunk of a response. */
+/** Joins the texts of one tick of the event loop into one write, for example of a response. */
 export class TextBatcher {
   readonly #write: (chunk: string) => void
   #pending = ''
