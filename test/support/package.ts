@@ -6,7 +6,7 @@ import { dirname, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 
 const run = promisify(execFile)
-const root = resolve(import.meta.dirname, '../..')
+const ownRoot = resolve(import.meta.dirname, '../..')
 
 interface Manifest {
   readonly version: string
@@ -24,13 +24,14 @@ export interface InstalledPackage extends AsyncDisposable {
   readonly program: string
 }
 
-export async function installPackage(): Promise<InstalledPackage> {
+/** @param root the checkout to install. It is not changed, and needs no compiler of its own. */
+export async function installPackage(root: string = ownRoot): Promise<InstalledPackage> {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-package-'))
   const remove = () => rm(folder, { recursive: true, force: true })
   try {
     const dist = join(folder, 'dist')
     // The types are a check of their own.
-    await run(join(root, 'node_modules/.bin/tsc'), ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist, '--noCheck'])
+    await run(join(ownRoot, 'node_modules/.bin/tsc'), ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist, '--noCheck'])
     const pages = join(dist, 'program/page')
     for (const words of [
       ['proxy/dashboard/bundle.js', pages],
