@@ -5,9 +5,9 @@ import { join } from 'node:path'
 const benchmarks: Readonly<Record<string, string>> = {
   backup: 'a backup, beside ipfs dag export',
   collection: 'a garbage collection among a million blocks, and what clients notice',
+  compare: 'all that ipfs-cluster can do too, through each interface, with the worst ratio first',
   copies: 'copies between near and distant Kubos',
   'etcd-catching-up': 'a million pins in etcd',
-  everyday: 'small uploads, reads and unpins at the IPFS proxy, beside ipfs-cluster',
   gateway: 'the gateway, beside nginx',
   joining: 'clusters of up to thirty peers',
   links: 'the time until all copies exist, on limited links',
