@@ -13,7 +13,7 @@ import { KuboError, streamErrorOf } from '../../src/kubo/kubo-error.ts'
 import { LineSplitter } from '../../src/kubo/lines.ts'
 import { isFromReverseProxy } from '../../src/kubo/reverse-proxy.ts'
 import { recycled } from '../../src/runtime/chunks.ts'
-import { Pool, watchedConnector } from '../../src/runtime/http-agent.ts'
+import { Agent, watchedConnector } from '../../src/runtime/http-agent.ts'
 import { HttpCall, type HttpRequest } from '../../src/runtime/http-call.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { kuboAddress } from '../../src/text/address.ts'
@@ -64,7 +64,7 @@ const joinedBytesMax = 64 << 10
 
 export class Transport implements AsyncDisposable {
   readonly #settings: TransportSettings
-  readonly #pool: Pool
+  readonly #connection: { readonly client: Agent; readonly origin: string }
   readonly #headers: readonly string[]
 
   constructor(settings: TransportSettings) {
@@ -72,7 +72,7 @@ export class Transport implements AsyncDisposable {
     const { origin, socketPath } = kuboAddress(api)
     this.#settings = settings
     this.#headers = authorization ? ['authorization', authorization] : []
-    this.#pool = new Pool(origin, {
+    const client = new Agent({
       // This is enough for one connection for each pin that waits for blocks, and some for short calls.
       connections: 512,
       // An idle peer polls more often than this, so it need not reconnect for each poll. Proxies mostly allow a minute.
@@ -81,6 +81,7 @@ export class Transport implements AsyncDisposable {
       bodyTimeout: 0,
       connect: watchedConnector({ timeout: 5_000, ...(socketPath ? { socketPath } : {}) })
     })
+    this.#connection = { client, origin }
   }
 
   /**
@@ -88,7 +89,7 @@ export class Transport implements AsyncDisposable {
    * so this reveals a restart between two heartbeats.
    */
   onDisconnect(listener: () => void): void {
-    this.#pool.on('disconnect', (_origin, _targets, { code }) => {
+    this.#connection.client.on('disconnect', (_origin, _targets, { code }) => {
       if (code === 'UND_ERR_SOCKET' || code === 'ECONNRESET') listener()
     })
   }
@@ -174,13 +175,13 @@ export class Transport implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#pool.destroy()
+    await this.#connection.client.destroy()
   }
 
   #send({ path, file, signal }: Call): HttpCall {
     const { headers, body } = file ? multipart(file) : { headers: [], body: undefined }
     const target = path.startsWith('/') ? path : `/api/v0/${path}`
-    return new HttpCall({ client: this.#pool }, { method: 'POST', path: target, headers: [...this.#headers, ...headers], body }, signal)
+    return new HttpCall(this.#connection, { method: 'POST', path: target, headers: [...this.#headers, ...headers], body }, signal)
   }
 
   /** Makes the error for a Kubo that accepts connections but does not respond. */

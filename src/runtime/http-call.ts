@@ -1,10 +1,8 @@
-/** One HTTP request and its response, on a client or a pool of undici. The response is read no faster than it is used. */
+/** One HTTP request and its response, on a client or an agent of undici. The response is read no faster than it is used. */
 import type { Duplex } from 'node:stream'
 import type { Dispatcher } from 'undici'
 import { ClusterError } from '../errors.ts'
 import { chunkBytes, joined, recycle } from './chunks.ts'
-
-type Pieces = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>
 
 export interface HttpRequest {
   readonly method: string
@@ -13,7 +11,7 @@ export interface HttpRequest {
   /** Names and values alternate; bytes as Latin-1. */
   readonly headers: readonly string[]
   /** It is sent in chunks, unless the headers state its length. If it throws, the request is cut off: see {@link HttpCall.cutOff}. */
-  readonly body?: Uint8Array | Pieces | undefined
+  readonly body?: Uint8Array | readonly Uint8Array[] | AsyncIterable<Uint8Array | string> | undefined
   /** Until its response begins, `HttpConnections.failWaiting` ends the call. */
   readonly endsWithOutage?: boolean
 }
@@ -27,6 +25,8 @@ export interface ResponseHead {
 
 export interface HttpConnection {
   readonly client: Pick<Dispatcher, 'dispatch'>
+  /** An agent needs it, because it serves many servers. */
+  readonly origin?: string
   /** The socket that the client has opened last. Without it, a call cannot be cut off or half-closed. */
   readonly socket?: Duplex | undefined
   /** Called once, when the call has ended. @param isReusable whether the connection can carry another request */
@@ -82,9 +82,9 @@ export class HttpCall implements Disposable {
       return
     }
     signal?.addEventListener('abort', this.#onAbort)
-    const sent = body === undefined || body instanceof Uint8Array ? body : this.#send(body)
+    const sent = body && Symbol.asyncIterator in body ? this.#send(body) : body
     // undici's types lack async iterables and read-only lists. Without `reset`, it would close the connection after each HEAD request.
-    const options = { method, path, headers, body: sent, reset: false } as unknown as Dispatcher.DispatchOptions
+    const options = { origin: connection.origin, method, path, headers, body: sent, reset: false } as unknown as Dispatcher.DispatchOptions
     connection.client.dispatch(options, this.#handler())
   }
 
@@ -212,7 +212,7 @@ export class HttpCall implements Disposable {
   }
 
   /** undici would close the connection if the body threw, and would mark the body as whole if it just ended. So a cut-off body does neither. */
-  async *#send(body: Pieces): AsyncGenerator<Uint8Array | string, void, undefined> {
+  async *#send(body: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array | string, void, undefined> {
     const { socket } = this.#connection
     try {
       for await (const piece of body) {

@@ -10,12 +10,6 @@ declare module 'undici/lib/dispatcher/client.js' {
   export = Client
 }
 
-declare module 'undici/lib/dispatcher/pool.js' {
-  import { Pool } from 'undici'
-
-  export = Pool
-}
-
 declare module 'undici/lib/api/api-request.js' {
   import type { Dispatcher } from 'undici'
 

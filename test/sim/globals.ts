@@ -72,6 +72,10 @@ class Timer {
     this.#work = null
   }
 
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
   unref(): this {
     return this
   }

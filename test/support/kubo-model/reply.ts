@@ -111,6 +111,7 @@ export function dispatcherReply(handler: Dispatcher.DispatchHandler, life?: Abor
     end(trailers) {
       if (!isOpen()) return
       isOver = true
+      controller.rawTrailers = Object.entries(trailers).flatMap(field => field.map(text => Buffer.from(text)))
       handler.onResponseEnd?.(controller, trailers)
     },
     destroy() {
