@@ -26,8 +26,8 @@ export interface StatusParts {
   readonly members: () => readonly KnownPeer[]
   /** @throws ClusterError `not_ready` while this peer has no state */
   readonly requireState: () => void
-  /** See `PinSets.extend`. */
-  readonly extendSet?: (cid: Cid) => Disposable | undefined
+  /** Whether this peer's Kubo is about to remove its pin of a CID that the cluster no longer has. */
+  readonly isUnpinning?: (cid: Cid) => boolean
 }
 
 /** The members and the statuses that one request is about. */
@@ -44,6 +44,9 @@ const settled: ReadonlySet<Status> = new Set<Status>(['pinned', 'unexpectedly_un
 
 const noPin: Pick<Pin, 'name' | 'allocations' | 'origins' | 'metadata'> = { name: '', allocations: [], origins: [], metadata: {} }
 
+/** A Kubo that takes longer is busy, and the status then says that the unpin is under way. */
+const unpinWaitMs = 500
+
 export class PinStatuses {
   readonly #parts: StatusParts
 
@@ -52,7 +55,7 @@ export class PinStatuses {
   }
 
   /** Each holder asks its Kubo. */
-  async one(cid: Cid, { local = false, manual = false, unpinWaitMs = 0, signal }: StatusOptions = {}): Promise<PinStatus> {
+  async one(cid: Cid, { local = false, manual = false, signal }: StatusOptions = {}): Promise<PinStatus> {
     const { self, pinset, view, clock, requireState } = this.#parts
     requireState()
     const pin = await pinset.get(cid)
@@ -63,7 +66,7 @@ export class PinStatuses {
         if (pin !== undefined && !holds(id, pin)) return plainCopy('remote', clock.wallMs())
         // No peer has to hold a CID that is not pinned. Only this peer is asked, because it may still be removing its copy.
         if (pin === undefined && (id !== self || rows.length > 0)) return plainCopy('unpinned', clock.wallMs())
-        return pin === undefined ? this.#removedCopy(cid, unpinWaitMs, { signal }) : view.copy(id, pin, { signal })
+        return pin === undefined ? this.#removedCopy(cid, { signal }) : view.copy(id, pin, { signal })
       })
     )
     let status = this.#status(cid, pin, scope, copies)
@@ -99,13 +102,12 @@ export class PinStatuses {
     }
   }
 
-  /** The copy of this peer, once its unpin has ended or `waitMs` is over. */
-  async #removedCopy(cid: Cid, waitMs: number, { signal }: Abortable): Promise<Copy> {
-    const { self, view, clock } = this.#parts
-    using _set = waitMs > 0 ? this.#parts.extendSet?.(cid) : undefined
-    const endMs = clock.monotonicMs() + waitMs
+  /** An unpin returns once it is agreed, so the next status waits briefly for this peer's Kubo to follow. */
+  async #removedCopy(cid: Cid, { signal }: Abortable): Promise<Copy> {
+    const { self, view, clock, isUnpinning } = this.#parts
+    const endMs = clock.monotonicMs() + unpinWaitMs
     let copy = await view.copy(self, { cid, version: 0 }, { signal })
-    while (copy.status === 'unpin_queued' || copy.status === 'unpinning') {
+    while (isUnpinning?.(cid) && (copy.status === 'unpin_queued' || copy.status === 'unpinning')) {
       const leftMs = endMs - clock.monotonicMs()
       if (leftMs <= 0) break
       copy = await view.copy(self, { cid, version: 0 }, { known: fingerprint(copy), waitMs: leftMs, signal })

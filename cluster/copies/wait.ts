@@ -48,7 +48,7 @@ export interface WaitParts {
     ): Promise<boolean>
   }
   readonly renewals: Pick<Renewals, 'earlierHolders'>
-  /** See `PinSets.extend`. */
+  /** See `PinSets.extendUpload`. */
   readonly extendSet?: (cid: Cid) => Disposable | undefined
 }
 

@@ -195,7 +195,7 @@ export class Pins {
 
   async unpin(target: Cid | IpfsPath, call: UnpinCall = {}): Promise<Pin> {
     const cid = await this.#resolve(target, call)
-    using _set = await this.sets.join('unpins', cid, { isBrief: true })
+    using _set = await this.sets.join('unpins', cid)
     try {
       return await this.#unpin(cid, call)
     } catch (error) {

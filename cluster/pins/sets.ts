@@ -48,14 +48,14 @@ export class PinSets {
     this.#kinds = { uploads: new SetSequence(parts), unpins: new SetSequence(parts) }
   }
 
-  /** Resolves when the set of the root begins. @param options.isBrief see {@link extend} */
+  /** Resolves when the set of the root begins. @param options.isBrief see {@link extendUpload} */
   join(kind: Kind, cid: Cid, { isBrief = false } = {}): Promise<Membership> {
     return this.#kinds[kind].join(cid, isBrief)
   }
 
-  /** Keeps the set of a brief root in flight while its call waits for Kubo. */
-  extend(kind: Kind, cid: Cid): Disposable | undefined {
-    return this.#kinds[kind].extend(cid)
+  /** Keeps the set of a brief upload in flight while its call waits for the copies. */
+  extendUpload(cid: Cid): Disposable | undefined {
+    return this.#kinds.uploads.extend(cid)
   }
 }
 

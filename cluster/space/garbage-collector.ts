@@ -6,9 +6,11 @@
  * An operator chooses the moment of a collection, and accepts that all other blocks without a pin go. One that begins by itself has a
  * {@link Retention}, which keeps more.
  */
+
 import { addAbortListener } from 'node:events'
 import type { LeaseKind } from '../../src/api/leases.ts'
 import { ClusterError, refused } from '../../src/errors.ts'
+import { backoffAfter } from '../../src/runtime/backoff.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import { Listeners } from '../../src/runtime/listeners.ts'
@@ -96,7 +98,8 @@ const lockMs = 1_000
 const frozenMs = 60_000
 /** The longest wait for queued unpins, of which there may be millions. */
 const unpinsMs = 30_000
-const unpinsPollMs = 100
+/** Most unpins end within the first pauses. */
+const unpinsPoll = { firstMs: 10, maxMs: 100 } as const
 
 export class GarbageCollector {
   readonly #parts: GarbageCollectorParts
@@ -125,7 +128,7 @@ export class GarbageCollector {
     })
     await guard.requireNoLongFetch(timeouts)
     await readBarrier(limit)
-    const pending = await this.#waitForUnpins(limit)
+    const pending = await this.waitForUnpins(unpinsMs, limit)
     using announced = new DisposableStack()
     using held = new DisposableStack()
     const leased: readonly LeaseKind[] = retention ? ['unpinned', 'import', 'mfs'] : ['import', 'mfs']
@@ -173,6 +176,27 @@ export class GarbageCollector {
     await this.#keepApplied({ signal })
   }
 
+  /**
+   * An unpin returns once it is agreed, so Kubo may still have the pins whose space the caller wants. Later unpins are not waited for.
+   * @returns how many are left
+   */
+  async waitForUnpins(maxMs: number, { signal }: Abortable): Promise<number> {
+    const { tracker, clock } = this.#parts
+    const earlier = this.#queuedUnpins()
+    const total = tracker.counts().unpinning
+    // Unpins that do not fit into memory cannot be told from later ones.
+    const countLeft = (): number =>
+      total > earlier.size ? Math.min(total, tracker.counts().unpinning) : earlier.intersection(this.#queuedUnpins()).size
+    for (let waitedMs = 0, polls = 1; ; polls++) {
+      const left = countLeft()
+      // The queue is paused while Kubo is down, so waiting would only delay the error.
+      if (left === 0 || waitedMs >= maxMs || tracker.kuboGoneMs !== null) return left
+      const pauseMs = backoffAfter(polls, unpinsPoll)
+      await clock.sleep(pauseMs, { signal })
+      waitedMs += pauseMs
+    }
+  }
+
   async *#collectInKubo({ signal }: Abortable): AsyncIterable<Omit<Collected, 'peer'>> {
     const { kubo, spareBlock } = this.#parts
     try {
@@ -183,25 +207,6 @@ export class GarbageCollector {
     } finally {
       // Kubo deletes blocks until it notices that the call is gone. This probe waits for its lock, for a second at most.
       if (signal?.aborted) await kubo.isCollecting()
-    }
-  }
-
-  /**
-   * An unpin returns once it is agreed, so Kubo may still have the pins whose space the caller wants. Later unpins are not waited for.
-   * @returns how many are left
-   */
-  async #waitForUnpins({ signal }: Abortable): Promise<number> {
-    const { tracker, clock } = this.#parts
-    const earlier = this.#queuedUnpins()
-    const total = tracker.counts().unpinning
-    // Unpins that do not fit into memory cannot be told from later ones.
-    const countLeft = (): number =>
-      total > earlier.size ? Math.min(total, tracker.counts().unpinning) : earlier.intersection(this.#queuedUnpins()).size
-    for (let waitedMs = 0; ; waitedMs += unpinsPollMs) {
-      const left = countLeft()
-      // The queue is paused while Kubo is down, so waiting would only delay the error.
-      if (left === 0 || waitedMs >= unpinsMs || tracker.kuboGoneMs !== null) return left
-      await clock.sleep(unpinsPollMs, { signal })
     }
   }
 

@@ -432,7 +432,7 @@ export class KuboTracker implements AsyncDisposable {
 
   /** Removes a pin from Kubo as soon as no needed copy is lost by that. Manual pins stay. Returns at once. */
   release(cid: Cid, version: number, owner?: string): void {
-    this.#startGroups.onUnpin({ isAwaited: this.#scheduler.waiterOf(cid) !== null })
+    this.#startGroups.onUnpin()
     this.#scheduler.release(cid, version, owner)
   }
 

@@ -39,7 +39,7 @@ export function buildCopies(
   const { kubo, tracker, informer, records, verifier, reported, isLostCopy } = ipfs
   const view = new CopiesView({ rpc, clock, isNear: peer => distances.isNear(peer) })
   const reader = { self, pinset, view, clock, members: () => roster.peers, requireState }
-  const statuses = new PinStatuses({ ...reader, extendSet: cid => pins.sets.extend('unpins', cid) })
+  const statuses = new PinStatuses({ ...reader, isUnpinning: cid => tracker.hasOperation(cid) && tracker.kuboGoneMs === null })
   const recovery = new PinRecovery({ rpc, pinset, tracker, statuses, members })
   const readBarrier = (options: Abortable) => consensus.readBarrier(options)
   const checks = new PinChecks({ ...reader, rpc, tracker, statuses, readBarrier, tasks })
@@ -54,7 +54,7 @@ export function buildCopies(
   const failover = new SickHolders({ ...reader, grace, replacer, reported, isLeader, emit, log })
   const takedownOf = (cid: Cid) => features.parts.hooks.denials.takedownOf({ cid, mode: 'recursive' })
   const renewals = new Renewals({ pinset, reported, candidates, clock })
-  const extendSet = (cid: Cid) => pins.sets.extend('uploads', cid)
+  const extendSet = (cid: Cid) => pins.sets.extendUpload(cid)
   const waitParts = { ...reader, extendSet, renewals, readBarrier, failover, grace, takedownOf }
   // The other values of this setting apply only to the IPFS proxy, and programs that use the REST API rely on that.
   const withDefaultLevel = (options: WaitOptions = {}): WaitOptions => {

@@ -102,6 +102,7 @@ export async function buildCore(
     relocator,
     view: copies.view,
     gcGuard: copies.gcGuard,
+    collection: copies.collection,
     roster: peers.roster,
     reporter: health.reporter,
     arrivals: health.arrivals,

@@ -2,6 +2,7 @@
  * Late binding for circular dependencies: a part that is built first reaches a later one through here. These references may be used only
  * while the peer runs, never in constructors or build functions.
  */
+
 import assert from 'node:assert/strict'
 import type { Admission } from '../admission/admission.ts'
 import type { ReadPermits } from '../admission/read-permits.ts'
@@ -24,6 +25,7 @@ import type { ClusterTime } from '../reports/cluster-time.ts'
 import type { SectionSource } from '../reports/report-section.ts'
 import type { ReportSender } from '../reports/report-sender.ts'
 import type { Fragments } from '../space/fragments.ts'
+import type { GarbageCollector } from '../space/garbage-collector.ts'
 import type { GcGuard } from '../space/gc-guard.ts'
 import type { Leases } from '../space/leases.ts'
 import type { MemberKubos } from '../tracker/overdue/supplier.ts'
@@ -59,6 +61,7 @@ export interface LaterParts {
   /** Events contain the names of the members, and the roster's own dependencies emit events. */
   readonly roster: Pick<Roster, 'peers' | 'candidates'>
   /** The roster shows a garbage collection, which needs the statuses of the members. */
+  readonly collection: Pick<GarbageCollector, 'waitForUnpins'>
   readonly gcGuard: Pick<GcGuard, 'isCollecting' | 'isBlockingPins'>
   /** Many parts schedule a report, and the report has a section of each. */
   readonly reporter: Pick<ReportSender, 'schedule' | 'sendNow'>

@@ -25,6 +25,9 @@ interface Needs {
   readonly admission: AdmissionParts
 }
 
+/** A command that passes to Kubo waits this long for queued unpins, of which there may be millions. */
+const unpinsMs = 5_000
+
 export function buildPipelines(lower: LowerLayers, { peers, pins, content, admission }: Needs) {
   const { network: rpc, pinset, agreed, ipfs, tasks, clock, log, settings, features, later } = lower
   const { kubo, isRecorded } = ipfs
@@ -92,6 +95,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
     // These apply whatever address the proxy has for its Kubo, because two addresses may name the same one.
     lease: (kind, options) => admission.leases.begin(kind, options),
     onShownInMfs: cid => admission.grace.onShown(cid, { wasInMfs: true }),
+    awaitUnpins: async options => void (await later.parts.collection.waitForUnpins(unpinsMs, options)),
     beforeManualUnpin: (cid, options) => admission.leases.beforeUnpin(cid, options),
     // The records are about the peer's Kubo, which may still have the pin if the proxy has another.
     afterManualUnpin: async cid => (settings.proxyKubo === null ? ipfs.tracker.forgetManual(cid) : undefined),

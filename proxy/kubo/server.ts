@@ -405,6 +405,7 @@ class IpfsProxy implements OpenServer {
   async #passOrRelay(exchange: Exchange, client: Client, listener: PassListener = {}): Promise<void> {
     const { path, ports, address, caller, relay } = client
     const head = readsByPath(path) ? this.#names.withPaths(exchange.head) : exchange.head
+    if (dependsOnPins(path)) await this.#uploads.awaitUnpins(exchange).catch(() => {}) // it fails only if the client has left
     const read = path === undefined ? undefined : contentReadOf(head, path)
     if (read === undefined) return await this.#pass(exchange, head, client, [listener])
     const reader = {
@@ -498,6 +499,11 @@ class IpfsProxy implements OpenServer {
 function readsByPath(path = ''): boolean {
   const command = path.replace('/api/v0/', '')
   return Object.hasOwn(readable, command) && !['name/resolve', 'id', 'files/stat'].includes(command)
+}
+
+/** Whether Kubo's answer would show a pin that the cluster has just removed. */
+function dependsOnPins(path = ''): boolean {
+  return /^\/api\/v0\/(block\/rm|repo\/gc)(\/|$)/.test(path)
 }
 
 /** Whether Kubo stores the body of this call, with or without a pin. */

@@ -396,8 +396,6 @@ export type WaitLevel = 'min' | 'all'
 export interface StatusOptions extends ReadOptions {
   readonly local?: boolean | undefined
   readonly manual?: boolean | undefined
-  /** Waits up to this time for the end of an unpin on this peer. For the ports of a peer: HTTP does not carry it. */
-  readonly unpinWaitMs?: number | undefined
 }
 
 export interface StatusesOptions extends ReadOptions {

@@ -7,6 +7,8 @@ export interface LeaseApi {
   lease(kind: LeaseKind, options: LeaseOptions): Promise<Lease>
   /** Kubo has shown a client this CID of a file or folder in MFS. The client may pin it after MFS has changed. */
   onShownInMfs(cid: Cid): void
+  /** Call it before a command whose result depends on the pins of Kubo. It waits a few seconds at most for the unpins that are agreed. */
+  awaitUnpins(options: Abortable): Promise<void>
   /** Call it before a client removes a pin that only Kubo has. It waits for an automatic collection. */
   beforeManualUnpin(cid: Cid, options: Abortable): Promise<void>
   /** Call it once Kubo has removed that pin. The pin of a later upload would otherwise count as manual. */

@@ -63,8 +63,7 @@ test('an upload is looked up and pinned once in each Kubo', async t => {
 test('an unpin is looked up once in each Kubo, and needs no search for new versions', async t => {
   const unpin = async (cluster: TestCluster, cid: Cid) => {
     await cluster.unpin(cid)
-    await cluster.status(cid, { local: true, unpinWaitMs: 60_000 })
-    assert.ok(!cluster.kubos[0]?.pins.has(cid))
+    await until('Kubo has removed the pin', () => !cluster.kubos[0]?.pins.has(cid))
   }
   // Unpins in quick succession share a read barrier, which `tracker/desired.test.ts` shows without a real clock.
   const calls = { 'call consensus/read': 2, 'Kubo pin/ls': 3, 'Kubo pin/add': 0, 'Kubo pin/rm': 3 }

@@ -99,6 +99,7 @@ export async function untilPolicyAllows(server: TestServer, origin: string): Pro
 export const noLeases: LeaseApi = {
   lease: async () => ({ keep() {}, markKnown() {}, signal: new AbortController().signal, [Symbol.dispose]() {} }),
   onShownInMfs() {},
+  awaitUnpins: async () => {},
   beforeManualUnpin: async () => {},
   afterManualUnpin: async () => {},
   onUploaded() {},

@@ -55,8 +55,6 @@ export interface OwnPinsParts {
 
 type StatusCall = NonNullable<Parameters<ClusterApi['status']>[1]>
 
-/** The longest that a wait for a removal goes on after the copy has turned out to be an old version. */
-const removalStepMs = 25
 /** Pins read at a time. */
 const pageMax = 100
 const statusPageMax = 1_000
@@ -217,7 +215,6 @@ export class OwnPins implements Partial<ClusterApi> {
   async status(cid: Cid, options?: StatusCall): Promise<PinStatus> {
     const agreed = await this.#agreed(cid, options)
     const pin = agreed && this.#shareOf(agreed)
-    if (agreed === undefined && options?.unpinWaitMs) return this.#afterRemoval(cid, options)
     // A copy without a pin may be another owner's old version.
     const isOwnOld = agreed === undefined && (await this.#parts.isOldVersionOf(this.#scope.prefix, cid, { signal: options?.signal }))
     // A hold or a manual pin may be that of another owner.
@@ -226,16 +223,6 @@ export class OwnPins implements Partial<ClusterApi> {
     // Another owner may have pinned the CID since it was read, so only the copies are passed on.
     const unpinned = hidden(status, this.#parts.nowMs())
     return isOwnOld ? { ...unpinned, peers: new Map([...status.peers].map(([id, copy]) => [id, ownOldCopy(copy)])) } : unpinned
-  }
-
-  /** The IPFS proxy waits so after the owner's own removal. It does not wait for an old version, because the delay would show that. */
-  async #afterRemoval(cid: Cid, { unpinWaitMs = 0, ...options }: StatusCall): Promise<PinStatus> {
-    for (let leftMs = unpinWaitMs - removalStepMs; ; leftMs -= removalStepMs) {
-      const whole = await this.#parts.api.status(cid, { ...options, manual: false, unpinWaitMs: removalStepMs })
-      const peers = visibleCopies(whole.peers)
-      const isRemoving = peers.values().some(({ status }) => status === 'unpin_queued' || status === 'unpinning')
-      if (!isRemoving || leftMs <= 0) return { ...hidden(whole, this.#parts.nowMs()), peers }
-    }
   }
 
   async *statuses(options: StatusesOptions = {}): AsyncIterable<PinStatus> {

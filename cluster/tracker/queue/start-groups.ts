@@ -40,11 +40,10 @@ export class StartGroups {
     this.#lastPinMs = this.#parts.clock.monotonicMs()
   }
 
-  /** Call it before an unpin is queued. Only a client of this peer waits for one, so most unpins of a holder have no waiter. */
-  onUnpin({ isAwaited }: { readonly isAwaited: boolean }): void {
+  /** Call it before an unpin is queued. */
+  onUnpin(): void {
     const nowMs = this.#parts.clock.monotonicMs()
-    if (isAwaited) this.#parts.queue.endLinger('unpin')
-    else if (nowMs - this.#lastUnpinMs < lingerMs) void this.#linger('unpin')
+    if (nowMs - this.#lastUnpinMs < lingerMs) void this.#linger('unpin')
     this.#lastUnpinMs = nowMs
   }
 

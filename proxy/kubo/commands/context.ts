@@ -25,7 +25,7 @@ export interface CallContext {
   /** Whether the client may see and change what is Kubo's own. Of tokens, only one that may administer can. */
   readonly mayUseKubo: boolean
   readonly names: OwnNameMatcher
-  readonly leases: Pick<LeaseApi, 'beforeManualUnpin' | 'afterManualUnpin'>
+  readonly leases: Pick<LeaseApi, 'awaitUnpins' | 'beforeManualUnpin' | 'afterManualUnpin'>
   /** Runs `dag/resolve` on another member. @throws `outage` if none can */
   readonly resolveElsewhere?: ((query: URLSearchParams, outage: ClusterError) => Promise<unknown>) | undefined
   readonly waitFor: ReturnLevel
@@ -54,8 +54,6 @@ export const nameBytesMax = 255
 /** No CID begins with a dash, so no line of arguments can be taken for it. */
 const boundary = 'arguments'
 const argumentsPerChunk = 500
-/** The long polls for a pin that Kubo should remove. After the last one the call answers, and Kubo removes the pin later. */
-const removalPolls = { ms: 250, max: 20 } as const
 
 /** Calls Kubo with the secret of the client. */
 export class KuboForClient {
@@ -197,16 +195,6 @@ export async function waitForPeers(
   } catch (error) {
     // The pin has succeeded by then, so a client that leaves must not cause a rollback.
     if (!(hasMajority && signal.aborted)) throw error
-  }
-}
-
-/** Waits until Kubo has removed its pin, so that a garbage collection after the answer frees the space. A Kubo that is down is not waited for. */
-export async function waitUntilRemoved({ api, kubo, signal }: Pick<CommandContext, 'api' | 'kubo' | 'signal'>, cid: Cid): Promise<void> {
-  for (let polls = 0; polls < removalPolls.max && !kubo.isDown; polls++) {
-    const { peers } = await api.status(cid, { local: true, unpinWaitMs: removalPolls.ms, signal })
-    const [own] = peers.values()
-    if (own?.status !== 'unpinning' && own?.status !== 'unpin_queued') return
-    signal.throwIfAborted()
   }
 }
 

@@ -9,16 +9,7 @@ import type { Cid, FetchProgress, Pin } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
 import { cidText } from './cid-text.ts'
 import { goJson, xmlText } from './command-answer.ts'
-import {
-  type CommandContext,
-  manualPinRemedy,
-  nameOptionOf,
-  pinError,
-  pinOf,
-  resolveArgument,
-  waitForPeers,
-  waitUntilRemoved
-} from './context.ts'
+import { type CommandContext, manualPinRemedy, nameOptionOf, pinError, pinOf, resolveArgument, waitForPeers } from './context.ts'
 import { PinProgressLines } from './pin-progress.ts'
 import { awaitRollback, rollBack } from './roll-back.ts'
 
@@ -38,6 +29,8 @@ export async function pinAdd(context: CommandContext): Promise<void> {
     if (call.isOffline) await requireRootHere(own, cid)
     const before = await pinOf(own, cid)
     if (before?.mode === 'recursive' && !isRecursive) throw kuboError(`pin: ${cid} already pinned recursively`)
+    // Kubo would keep a recursive pin that was just removed, because that covers the direct one.
+    if (before === undefined && !isRecursive) await context.leases.awaitUnpins(own)
     const onProgress = progress?.ofArgument()
     const mode = isRecursive ? 'recursive' : 'direct'
     // Waits for the existing pin first, so that most calls that fail have changed nothing.
@@ -154,7 +147,6 @@ async function unpinUnchanged(context: CommandContext, pin: Pin): Promise<void> 
   const { api, author, signal } = context
   try {
     await api.unpin(pin.cid, { version: pin.version, seenCreated: pin.timestamp, author, signal })
-    await waitUntilRemoved(context, pin.cid)
   } catch (error) {
     if (!isFault(error, 'conflict') && !isFault(error, 'not_pinned')) throw error
   }

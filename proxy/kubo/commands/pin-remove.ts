@@ -1,33 +1,27 @@
-/** `pin/rm`: removes the caller's request. If that was the last, it answers when the Kubo behind the proxy has removed the pin too. */
+/** `pin/rm`: removes the caller's request. It answers once that is agreed, and the Kubos remove their pins afterwards. */
 import { ignoreNotPinned, isFault } from '../../../src/errors.ts'
 import { sideBySide } from '../../../src/runtime/root-window.ts'
 import type { RootTurn } from '../../../src/runtime/turn.ts'
 import type { Cid } from '../../../src/types.ts'
 import { kuboError } from '../http/upstream.ts'
-import { type CommandContext, pinOf, waitUntilRemoved } from './context.ts'
+import { type CommandContext, pinOf } from './context.ts'
 import { pinsText, resolvedArguments } from './pin-add.ts'
 
 const notPinned = 'not pinned or pinned indirectly'
 
 export async function pinRemove(context: CommandContext): Promise<void> {
   const { answer, signal } = context
-  const removed: Cid[] = []
   const removals = sideBySide({
     items: signal => resolvedArguments({ ...context, signal }),
-    run: async ({ cid }, turn) => ({ cid, isOfCluster: await unpin(context, cid, turn) }),
+    run: ({ cid }, turn) => unpin(context, cid, turn).then(() => cid),
     signal
   })
-  for await (const { cid, isOfCluster } of removals) {
-    // Kubo works on the later pins meanwhile, so they need no waits of their own yet.
-    if (isOfCluster) await waitUntilRemoved(context, cid)
-    removed.push(cid)
-  }
+  const removed = await Array.fromAsync(removals)
   await answer.write(pinsText(context, 'PinOutput', removed, cid => `unpinned ${cid}\n`))
   answer.end()
 }
 
-/** @returns whether it was a pin of the cluster */
-async function unpin({ api, author, call, kubo, leases }: CommandContext, cid: Cid, turn: RootTurn): Promise<boolean> {
+async function unpin({ api, author, call, kubo, leases }: CommandContext, cid: Cid, turn: RootTurn): Promise<void> {
   const { signal } = turn
   const isRecursive = call.flag('recursive', true)
   // This peer may lag behind the one that has acknowledged the pin.
@@ -40,17 +34,16 @@ async function unpin({ api, author, call, kubo, leases }: CommandContext, cid: C
       // Clients look for the words of Kubo. Its pin must stay, because it may be the copy that the other requests need.
       throw kuboError((await pinOf({ api, signal }, cid)) ? `${notPinned}: ${error.message}` : notPinned)
     })
-    return true
+    return
   }
   // Kubo must remove nothing behind an argument that may still fail.
   await turn.whenFirst()
   // Kubo's pin of a held CID is all that keeps its content. A queued unpin may wait for a new version that needs the blocks.
   const { heldUntil, peers } = await api.status(cid, { local: true, signal })
-  const isQueued = peers.values().some(({ status }) => status === 'unpin_queued')
+  const isQueued = peers.values().some(({ status }) => status === 'unpin_queued' || status === 'unpinning')
   if (heldUntil !== undefined || isQueued) throw kuboError(notPinned)
   // Not a pin of the cluster. It may be a pin of this Kubo alone, and no other command through the proxy could remove it.
   await leases.beforeManualUnpin(cid, { signal })
   await kubo.json('pin/rm', { arg: cid, recursive: String(isRecursive) }, signal)
   await leases.afterManualUnpin(cid)
-  return false
 }

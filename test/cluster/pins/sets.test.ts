@@ -43,7 +43,7 @@ describe('the start of a set', () => {
       await join(number)
       await join(2)
       leave(number)
-      using _waiting = sets.extend('uploads', testCid(number))
+      using _waiting = sets.extendUpload(testCid(number))
       await turn()
       assert.equal(begun.has(2), !isKept)
     }

@@ -181,7 +181,7 @@ test('Kubo is not asked to pin an upload, so a manual pin outlasts a refusal, an
   assert.equal((await world.add('replication-min=2&replication-max=2')).status, 409)
   assert.equal((await world.add('format=car&name=theirs', form(archiveOf(a)))).status, 200)
   await world.cluster.unpin(a)
-  await world.cluster.status(a, { local: true, unpinWaitMs: 60_000 })
+  await world.cluster.uploads.awaitUnpins({})
   assert.deepEqual([asked, [...pins]], [['false', 'false'], [[a, { mode: 'recursive', name: 'mine' }]]])
 })
 

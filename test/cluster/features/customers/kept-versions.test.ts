@@ -274,15 +274,6 @@ test('no call shows another customer the new version, or that the old one is kep
   }
 })
 
-test('`pin/rm` of a customer still returns only when the Kubo has dropped an ordinary pin', async () => {
-  const bob = await world.customer()
-  const cid = await bob.pin(world.whole(megabyte))
-  const { kubo } = world.cluster.member(1)
-  kubo.faults.set(`pin/rm ${cid}`, { type: 'slow', until: sleep(200) })
-  assert.equal((await bob.atProxy(`pin/rm?arg=${cid}`)).status, 200)
-  assert.ok(!world.isInKubo(cid))
-})
-
 test('the reason of a holder that lags, or runs 0.7.0, does not reach a customer that has pinned the old version', async () => {
   const bob = await world.customer()
   const cid = await bob.pin(world.whole(megabyte))

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Kubo } from '../../../../cluster/kubo/kubo.ts'
 import { testCid } from '../../../support/cids.ts'
 import { call, openTestIpfsProxy, ScriptedKubo, says } from '../../../support/ipfs-proxy.ts'
 import { peerIds } from '../../../support/peer-ids.ts'
@@ -82,24 +84,46 @@ test('cid-base applies to the text and XML of pin/update, and to no error', asyn
 })
 
 // Evidence for: IPFS proxy, `pin/rm`
-test('the answer waits until the Kubo behind the proxy has dropped it', () => assertWaitsForKubo(`pin/rm?arg=${a}`))
+for (const removal of [`pin/rm?arg=${a}`, `pin/update?arg=${a}&arg=${b}`])
+  for (const next of [`block/rm?arg=${a}`, 'repo/gc', `pin/add?arg=${a}&recursive=false`])
+    test(`${removal.split('?')[0]} answers while Kubo has the pin, and ${next.split('?')[0]} waits until it has not`, async t => {
+      const cluster = await testCluster()
+      await cluster.pin(a)
+      await cluster.settled()
+      const { pins } = cluster.member(0).kubo
+      const letKuboUnpin = delayUnpins(t)
+      const nothing = says({})
+      await using kubo = await ScriptedKubo.start({ 'block/rm': nothing, 'repo/gc': nothing })
+      await using proxy = await openTestIpfsProxy(cluster, kubo, { sums: 'local' })
+      assert.equal((await call(proxy, removal)).status, 200)
+      assert.equal(pins.get(a)?.mode, 'recursive')
+      const answer = call(proxy, next).then(({ status }) => [status, pins.get(a)?.mode === 'recursive'])
+      await sleep(50)
+      letKuboUnpin()
+      assert.deepEqual(await answer, [200, false])
+    })
 
-test('pin/update waits until the Kubo behind the proxy has dropped the old pin', () => assertWaitsForKubo(`pin/update?arg=${a}&arg=${b}`))
-
-async function assertWaitsForKubo(path: string): Promise<void> {
+test('the status after an unpin waits for Kubo, and a second pin/rm leaves Kubo alone', async t => {
   const cluster = await testCluster()
   await cluster.pin(a)
-  await using kubo = await ScriptedKubo.start()
+  await cluster.settled()
+  const letKuboUnpin = delayUnpins(t)
+  await using kubo = await ScriptedKubo.start({ 'pin/rm': says({ Pins: [a] }) })
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  const status = cluster.status.bind(cluster)
-  let polls = 0
-  cluster.status = async (cid, options) => {
-    await until('Kubo has dropped it', async () => (await status(a)).peers.get(peerIds[0])?.status === 'unpinned')
-    const seen = await status(cid, options)
-    if (++polls > 3) return seen
-    const [[peer, one] = []] = seen.peers
-    return peer && one ? { ...seen, peers: new Map([[peer, { ...one, status: 'unpinning' as const }]]) } : seen
-  }
-  assert.equal((await call(proxy, path)).status, 200)
-  assert.equal(polls, 4)
+  await call(proxy, `pin/rm?arg=${a}`)
+  assert.match((await call(proxy, `pin/rm?arg=${a}`)).text, /not pinned/)
+  const status = cluster.status(a)
+  letKuboUnpin()
+  assert.equal((await status).peers.get(peerIds[0])?.status, 'unpinned')
+})
+
+/** @returns what lets the unpins reach Kubo */
+function delayUnpins(t: TestContext): () => void {
+  const { promise, resolve } = Promise.withResolvers<void>()
+  const { unpin } = Kubo.prototype
+  t.mock.method(Kubo.prototype, 'unpin', async function (this: Kubo, ...args: Parameters<Kubo['unpin']>) {
+    await promise
+    return unpin.apply(this, args)
+  })
+  return resolve
 }
