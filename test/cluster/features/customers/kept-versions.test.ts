@@ -1,7 +1,6 @@
 /** Old versions that Kubos keep for unfinished new ones, as customers meet them on real peers in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import type { ClusterApi } from '../../../../src/api/cluster-api.ts'
 import { ClusterError, ignoreNotPinned, messageOf } from '../../../../src/errors.ts'
