@@ -142,7 +142,10 @@ export class ScaleCluster implements AsyncDisposable {
   }
 
   /** A fourth peer, until it serves so many pins; `during` what is measured beside. It is taken out again. */
-  async join(least: number, clients: number): Promise<Served & { readonly written: Written; readonly memory: number }> {
+  async join(
+    least: number,
+    clients: number
+  ): Promise<Served & { readonly written: Written; readonly memory: number; readonly removalMs: number }> {
     const to = await this.leader()
     const dir = join(this.#folder, `newcomer-${this.#newcomers++}`)
     const port = await freeBase(1)
@@ -164,10 +167,12 @@ export class ScaleCluster implements AsyncDisposable {
     })
     const memory = memoryMiB(daemon?.pid ?? 0)
     const { id } = JSON.parse(await readFile(join(dir, 'identity.json'), 'utf8'))
+    const beganMs = performance.now()
     await run(this.#program, ['peers', 'rm', id, '--host', (await this.leader()).rest])
+    const removalMs = performance.now() - beganMs
     daemon?.kill('SIGKILL')
     await rm(dir, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 })
-    return { ...value, written, memory }
+    return { ...value, written, memory, removalMs }
   }
 
   #pids(): number[] {

@@ -23,6 +23,7 @@ export interface Figures {
   readonly longestMs: number
   readonly quietJoinMs: number
   readonly quietShare: number
+  readonly removalMs: number
 }
 
 /** Name and value of each line, as they are shown. */
@@ -52,7 +53,8 @@ const lines: readonly (readonly [name: string, value: (figures: Figures) => stri
   ['fourth peer joins beside one writer', f => seconds(f.quietJoinMs)],
   ['its rate meanwhile', f => share(f.quietShare)],
   ['its longest commit', f => milliseconds(f.longestMs)],
-  ['of which due to the join', f => milliseconds(f.delayMs)]
+  ['of which due to the join', f => milliseconds(f.delayMs)],
+  ['`peers rm` of the fourth peer', f => seconds(f.removalMs)]
 ]
 
 export function chartsOf(figures: readonly Figures[]): readonly Series[] {

@@ -80,6 +80,7 @@ async function measured(cluster: ScaleCluster, from: number, size: number): Prom
     joinMemory: Math.max(busy.memory, quiet.memory),
     delayMs: quiet.written.longest - one.written.longest,
     longestMs: quiet.written.longest,
+    removalMs: Math.max(busy.removalMs, quiet.removalMs),
     quietJoinMs: quiet.wholeMs,
     quietShare: quiet.written.perSecond / one.written.perSecond
   }

@@ -13,6 +13,7 @@ import { ClusterError } from '../../src/errors.ts'
 import { requestedFactors } from '../../src/pin-requests.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
+import { groupsOf } from '../../src/runtime/shared-step.ts'
 import { namedMax } from '../../src/text/name-lists.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
 import { holds } from '../placement/allocator.ts'
@@ -24,7 +25,7 @@ import { type CidPage, pinsOf } from './cid-pages.ts'
 import { doubtfulPins } from './doubtful-pins.ts'
 import { findMax, queryPinsMax } from './endpoints.ts'
 import type { CopyVerifier } from './verify.ts'
-import type { CopiesView, Snapshot } from './view.ts'
+import type { CopiesView, PeerCopies, Snapshot } from './view.ts'
 
 export interface LastCopiesParts {
   readonly pinset: Pick<Pinset, 'list' | 'get' | 'trash' | 'index' | 'onChange'>
@@ -166,7 +167,7 @@ async function* exposedPins(peer: PeerId, parts: LastCopiesParts, { signal }: Ab
   })
   const snapshot = await view.snapshot([peer, ...others()], { detail: 'lack' }, { applied: pinset.index, signal })
   const unheld = new Set<Cid>()
-  for await (const pin of pinsAtRisk(peer, snapshot, parts)) {
+  for await (const pin of pinsAtRisk(peer, snapshot, parts, { signal })) {
     if (!holds(peer, pin) && unheld.size < movedMax) unheld.add(pin.cid)
     yield pin
   }
@@ -187,15 +188,38 @@ async function* pinsAt(peer: PeerId, { pinset, view }: LastCopiesParts, options:
 }
 
 /** The pins of `peer`, and those of which another holder does not answer, or lacks its copy. */
-async function* pinsAtRisk(peer: PeerId, snapshot: Snapshot, { pinset }: LastCopiesParts): AsyncIterable<Pin> {
+async function* pinsAtRisk(peer: PeerId, snapshot: Snapshot, parts: LastCopiesParts, options: Abortable): AsyncIterable<Pin> {
+  const own = snapshot.peers.find(copies => copies.peer === peer)
   const sound = new Set(snapshot.peers.flatMap(copies => (copies.peer !== peer && copies.error === '' ? [copies.peer] : [])))
   const where = (allocation: Allocation): boolean => holds(peer, allocation) || allocation.allocations.some(id => !sound.has(id))
-  for await (const pins of batches(doubtfulPins(pinset, snapshot.peers, { where }), queryPinsMax)) {
+  for await (const pins of batches(doubtfulPins(parts.pinset, snapshot.peers, { where }), queryPinsMax)) {
     // All pins of a member with a backlog are listed, so its records must say which of them it lacks.
-    const peers = await snapshot.about(pins)
+    const unselected = pins.filter(pin => !where(pin))
+    const peers = unselected.length > 0 ? await snapshot.about(unselected) : []
     const isLacking = (pin: Pin): boolean => peers.some(copies => holds(copies.peer, pin) && copies.lackOf(pin) !== null)
-    yield* pins.filter(pin => where(pin) || isLacking(pin))
+    const atRisk = pins.filter(pin => where(pin) || isLacking(pin))
+    yield* own?.isKnown ? await withoutUnfetched(own, atRisk, parts, options) : atRisk
   }
+}
+
+/**
+ * Leaves out the pins that a peer has still to fetch, if its Kubo confirms that it lacks them. One question to that Kubo saves one to each
+ * other holder, which matters for a new member with millions of pins ahead. A new version stays, because the Kubo may keep its old one.
+ */
+async function withoutUnfetched(
+  { peer, isComplete, exceptions }: PeerCopies,
+  pins: readonly Pin[],
+  { verifier }: LastCopiesParts,
+  { signal }: Abortable
+): Promise<readonly Pin[]> {
+  const doubted = pins.filter(({ cid, pinUpdate }) => pinUpdate === null && (!isComplete || exceptions.has(cid)))
+  const lacked = new Set<Pin>()
+  for (const asked of groupsOf(doubted, findMax)) {
+    const findings = await verifier.find(peer, asked, { signal })
+    if (findings === undefined) break
+    for (const [at, pin] of asked.entries()) if (findings[at] === 'no') lacked.add(pin)
+  }
+  return pins.filter(pin => !lacked.has(pin))
 }
 
 /** For each held CID, a pin that keeps what all its removed pins kept, on all their holders. Left out if the present pin keeps as much. */

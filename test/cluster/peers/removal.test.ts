@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Reach } from '../../../cluster/consensus/members/reach.ts'
+import { CopyVerifier } from '../../../cluster/copies/verify.ts'
 import { PeerRemoval } from '../../../cluster/peers/removal.ts'
 import { isFault } from '../../../src/errors.ts'
 import { systemClock } from '../../../src/runtime/clock.ts'
@@ -34,6 +35,19 @@ test('the only peer whose Kubo has a pin stays, whatever the records of others c
     members.get(1).peer.consensus.members.map(({ id }) => id),
     [first]
   )
+})
+
+test('the other Kubos are asked only about the pins that the leaving one has', async t => {
+  await using members = await Members.open({ hasRepinner: false })
+  const [first, , third] = members.all
+  assert.ok(first && third)
+  const unfetched = Array.from({ length: 250 }, (_, number) => inline(`unfetched ${number}`))
+  await Promise.all([cid, ...unfetched].map(one => first.pins.pin(one, { replicationMin: -1, replicationMax: -1 })))
+  third.kubo.add(cid)
+  const { mock } = t.mock.method(CopyVerifier.prototype, 'find')
+  assert.deepEqual(await first.lastCopies(third.id, {}), { count: 1, named: [cid], isKnown: true })
+  const askedOfOthers = mock.calls.flatMap(({ arguments: [peer, pins] }) => (peer === third.id ? [] : pins.map(pin => pin.cid)))
+  assert.deepEqual(askedOfOthers, [cid, cid])
 })
 
 test('a copy that no other peer has yet counts, also if others are to hold the pin', async () => {
