@@ -55,6 +55,8 @@ interface Neighbour {
   hasHandshakeFailed?: boolean
   /** Dials since a connection last stayed up for `steadyMs`. */
   dials: number
+  /** Direct dials in a row that have failed. */
+  failures: number
   /** When the connection was made or lost, or when the member reported a change of its Kubo. */
   changedMs: number
   retryAtMs: number
@@ -199,9 +201,9 @@ export class Neighbours implements AsyncDisposable {
     return hasChanged
   }
 
-  #resetDials(id: string): Pick<Neighbour, 'dials' | 'retryAtMs' | 'changedMs'> {
+  #resetDials(id: string): Pick<Neighbour, 'dials' | 'failures' | 'retryAtMs' | 'changedMs'> {
     const nowMs = this.#nowMs
-    return { dials: 0, retryAtMs: this.#dialsSecond(id) ? nowMs + headStartMs : 0, changedMs: nowMs }
+    return { dials: 0, failures: 0, retryAtMs: this.#dialsSecond(id) ? nowMs + headStartMs : 0, changedMs: nowMs }
   }
 
   /** If two Kubos dial each other at the same time, they keep two connections. So the one with the smaller peer id dials first. */
@@ -304,13 +306,14 @@ export class Neighbours implements AsyncDisposable {
       if (isOutdated) await swarm.disconnect(`${neighbour.tunnel}/p2p/${id}`, { signal })
       if (addresses.length === 0) throw new Error(noAddress)
       const connections = await swarm.connectDirectly(id, addresses, options)
+      neighbour.failures = 0
       return connections.filter(address => !isRelayed(address)).every(address => address === neighbour.tunnel)
     } catch (error) {
       // Kubo's errors differ only in their text. A tunnel says nothing, because it accepts a dial even if no Kubo is behind it.
       neighbour.hasHandshakeFailed = messageOf(error).includes('failed to negotiate security protocol')
       if (neighbour.hasHandshakeFailed) this.#parts.onChange()
-      // The first dial may only have come too early, or the other side is dialling.
-      if (dials < directDials || signal.aborted) throw error
+      // One failure may be that of a Kubo that restarts. Given the tunnel's address, Kubo could reconnect there by itself, and stay.
+      if (++neighbour.failures < directDials || signal.aborted) throw error
       try {
         neighbour.tunnel = await addressThroughPeers(member.peer)
         await swarm.connectDirectly(id, [`${neighbour.tunnel}/p2p/${id}`], options)

@@ -1,5 +1,4 @@
 /** Time as a parameter, so that tests can control it. */
-import { AbortScope } from './lifetime.ts'
 
 export interface Clock {
   /** Unix milliseconds: for timestamps that people read, never for durations. */
@@ -105,7 +104,12 @@ export async function sleepUnlessWoken(
   { woken, signal }: { readonly woken: Promise<void>; readonly signal?: AbortSignal | undefined }
 ): Promise<void> {
   signal?.throwIfAborted()
-  using timer = new AbortScope([signal])
-  await Promise.race([clock.sleep(ms, timer).catch(() => {}), woken]).finally(() => timer.abort(awake))
+  const timer = new AbortController()
+  const end = () => timer.abort(awake)
+  signal?.addEventListener('abort', end)
+  await Promise.race([clock.sleep(ms, timer).catch(() => {}), woken]).finally(() => {
+    signal?.removeEventListener('abort', end)
+    end()
+  })
   signal?.throwIfAborted()
 }

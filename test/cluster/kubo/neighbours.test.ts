@@ -168,6 +168,23 @@ test('a Kubo that cannot be dialled is connected through the peers, and named as
   )
 })
 
+test('a Kubo that restarts soon after it was connected gets no tunnel for one failed dial', async () => {
+  await using world = new World()
+  const dial = 'swarm/connect /ip4/10.0.0.2/tcp/4001/p2p/b'
+  world.hasWayThroughPeers = true
+  world.others = [member('b')]
+  await until('a connection', () => world.neighbours.connected.length === 1)
+  world.fake.faults.set(dial, { type: 'error', message: 'connection refused' })
+  world.fake.connections.clear()
+  await until('a second dial', () => world.dials('b') >= 2)
+  world.fake.faults.delete(dial)
+  await until('a new connection', () => world.fake.connections.has('b'))
+  assert.deepEqual(
+    world.fake.calls.filter(call => call.includes('peer-of-b')),
+    []
+  )
+})
+
 test('a tunnel is given up when its Kubo has moved, but not when it has gained an address', async () => {
   await using world = new World()
   const { fake } = world
