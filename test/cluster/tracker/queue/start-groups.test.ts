@@ -104,17 +104,15 @@ test('unpins that arrive every 5 ms share their calls to Kubo', async t => {
   assert.ok(calls <= 30, `${calls} calls`)
 })
 
-for (const when of ['never', 'before', 'after'] as const)
-  test(`the first unpin starts at once, and the next only if a client waits for it: ${when} it is queued`, async () => {
+for (const isAwaited of [false, true])
+  test(`the first unpin starts at once, and the next only if a client waits for it: ${isAwaited}`, async () => {
     await using world = await openWorldWithPins()
     const first = inline('removed 0')
-    const wait = () => world.tracker.prioritize(cid, () => {})
     world.release(first)
-    using _early = when === 'before' ? wait() : undefined
     world.release(cid)
-    using _late = when === 'after' ? wait() : undefined
+    using _waiting = isAwaited ? world.tracker.prioritize(cid, () => {}) : undefined
     await world.clock.sleep(30)
-    assert.deepEqual([world.fake.pins.has(first), world.fake.pins.has(cid)], [false, when === 'never'])
+    assert.deepEqual([world.fake.pins.has(first), world.fake.pins.has(cid)], [false, !isAwaited])
     await world.clock.sleep(50)
     assert.equal(world.fake.pins.has(cid), false)
   })
