@@ -90,7 +90,9 @@ async function effectsOf(pinset: Pinset, { mutant, data, index }: { mutant: Uint
     assert.match(applied, /upgrade this peer/, hex(mutant))
     return { verdict: 'newer' } as const
   }
-  const raft = hex(encode([applied.results, applied.writes]))
+  // A batch is atomic, so only the order of the writes to one key matters. The sort keeps that.
+  const writes = applied.writes.toSorted((one, other) => Buffer.compare(one.key, other.key))
+  const raft = hex(encode([applied.results, writes]))
   if (applied.skipped?.length) return { verdict: 'skipped', raft } as const
   const plan = await pinset.plan(mutant, index)
   const mirrored = await pinset.applyRows(rowsOf(plan, index))

@@ -92,7 +92,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/rm': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: "Removes the caller's own request. If it was the last, returns when the Kubo behind the proxy has dropped the pin too, unless `flotilla.unpin_delay` holds it. A pin that only this Kubo has is removed there.",
+    does: "Removes the caller's own request. Returns once that is agreed. A following `block/rm` or `repo/gc` first waits for the Kubos to drop the pin, unless `flotilla.unpin_delay` holds it. A pin that only this Kubo has is removed there.",
     options: { recursive: ['flag', 'r'] },
     arguments: 'paths',
     run: pinRemove
