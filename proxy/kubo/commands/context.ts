@@ -65,10 +65,6 @@ export class KuboForClient {
     this.#headers = authorization === undefined || upstream.authorization !== null ? [] : ['Authorization', authorization]
   }
 
-  get isDown(): boolean {
-    return this.#upstream.state !== 'up'
-  }
-
   /** @throws ClusterError `kubo_error` with Kubo's message, `kubo_unreachable` */
   json(command: string, query: Query, signal: AbortSignal): Promise<unknown> {
     return this.#upstream.json(command, { query: new URLSearchParams(query), headers: this.#headers, signal })
