@@ -16,6 +16,8 @@ type GroupedLane = 'main' | 'unpin'
 
 /** The longest delay of a start. One client makes about as many pins in this time as run at once by default. */
 const lingerMs = 50
+/** No call waits for an unpin, so unpins form larger groups. */
+const delayMs: Readonly<Record<GroupedLane, number>> = { main: lingerMs, unpin: 200 }
 
 export class StartGroups {
   readonly #parts: StartGroupsParts
@@ -59,7 +61,7 @@ export class StartGroups {
     queue.linger(lane)
     if (this.#timed.has(lane)) return
     this.#timed.add(lane)
-    await clock.sleep(lingerMs)
+    await clock.sleep(delayMs[lane])
     this.#timed.delete(lane)
     queue.endLinger(lane)
   }

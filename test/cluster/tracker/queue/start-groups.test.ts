@@ -113,7 +113,7 @@ for (const isAwaited of [false, true])
     using _waiting = isAwaited ? world.tracker.prioritize(cid, () => {}) : undefined
     await world.clock.sleep(30)
     assert.deepEqual([world.fake.pins.has(first), world.fake.pins.has(cid)], [false, !isAwaited])
-    await world.clock.sleep(50)
+    await world.clock.sleep(200)
     assert.equal(world.fake.pins.has(cid), false)
   })
 
