@@ -19,6 +19,8 @@ export type MemberBlocks = ConstructorParameters<typeof ClusterSink>[0] & {
     wanted: readonly WantedBlock[],
     options: { ahead: number; first: PeerId | undefined; isUnverified: boolean } & Abortable
   ): AsyncIterable<Block | MissingBlock>
+  /** Whether all members are known to be in one place. */
+  areNear(): boolean
   /** The nearest member that has the block, if that is distant. */
   farHolder(block: WantedBlock, options: Abortable): Promise<PeerId | undefined>
 }
@@ -57,7 +59,8 @@ const runBlocks = 16
 
 /** Ends at the first block that no member gives: content from outside the cluster would cost a call to each member for every round. */
 export async function stream(roots: readonly Cid[], options: StreamOptions): Promise<void> {
-  if (options.shape === 'bulk') return void (await walkOnce(roots, options))
+  // The walk may read many megabytes of this Kubo before it asks for a far holder, which would slow down a fetch that needs no help.
+  if (options.shape === 'bulk') return options.members.areNear() ? undefined : void (await walkOnce(roots, options))
   for (let pass = 0, open = roots; pass < passesMax; pass++) {
     open = await skipKnown(open, options)
     if (!(await walkOnce(open, options)).hasMetKnown) return

@@ -17,7 +17,7 @@ import { ManualClock } from '../../../support/manual-clock.ts'
 const mib = 1 << 20
 
 /** A prefetcher whose Kubo takes 100 ms for a round, and waits for ever for a block that `dags` lacks. */
-function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFar?: boolean } = {}) {
+function world({ isFar, areNear = false, ...changes }: Partial<PrefetcherParts> & { isFar?: boolean; areNear?: boolean } = {}) {
   const clock = new ManualClock()
   const dags = new Dags()
   const stored = new Set<Cid>()
@@ -43,6 +43,7 @@ function world({ isFar, ...changes }: Partial<PrefetcherParts> & { readonly isFa
       seen.streamed.push(...blocks.map(({ cid }) => cid))
       return []
     },
+    areNear: () => areNear,
     farHolder: (_, options) => clock.sleep(450, options).then(() => (isFar ? ('far' as PeerId) : undefined))
   }
   const prefetcher = new Prefetcher({
@@ -293,6 +294,13 @@ test('large blocks are streamed only from far members, from the end, and count a
 
   assert.deepEqual(seen.streamed, leaves.slice(3).toReversed())
   assert.deepEqual(fetch.onProgress({ nodes: 5, bytes: mib + 1_000 }), { nodes: 21, bytes: mib + 17_000 })
+})
+
+test('among near members, a slow fetch of large blocks has nothing read or asked for', async () => {
+  const { clock, dags, seen, begin } = world({ isFar: false, areNear: true })
+  using _fetch = await begin(dags.tree(20, 1), 4, mib)
+  await clock.advance(5_000)
+  assert.deepEqual([seen.read, seen.rounds], [0, 0])
 })
 
 test('a file is not streamed if pin/add has already asked for all its blocks', async () => {
