@@ -36,6 +36,12 @@ export interface HttpConnection {
 /** A line that is no chunk size. It makes the reader of a chunked body fail. */
 export const brokenChunk = 'x\r\n'
 
+/**
+ * Kubo sends each line of a long answer by itself, and each would pass through the peer alone, with a write of its own to the client. So
+ * after this many pieces, a waiting reader gets the further ones together, at most this much later.
+ */
+const gathering = { afterPieces: 16, ms: 20 } as const
+
 /** One object for all calls, because creating an error takes longer than a small call. */
 const disposed = new Error('the response is no longer needed')
 
@@ -61,6 +67,9 @@ export class HttpCall implements Disposable {
   #head: ResponseHead | undefined
   #pieces: Buffer[] = []
   #waitingBytes = 0
+  #arrivedPieces = 0
+  /** Exists while pieces are gathered for a waiting reader. */
+  #gatherTimer: NodeJS.Timeout | undefined
   /** A piece of the last read of the socket that {@link take} has copied from. */
   #lastTaken: Buffer | undefined
   #outcome: 'complete' | { readonly error: unknown } | undefined
@@ -200,8 +209,10 @@ export class HttpCall implements Disposable {
         this.#pieces.push(bytes)
         this.#waitingBytes += bytes.length
         // One read of the socket has less, so only a busy reader pauses the connection.
-        if (this.#waitingBytes >= chunkBytes) controller.pause()
-        this.#wake()
+        const isFull = this.#waitingBytes >= chunkBytes
+        if (isFull) controller.pause()
+        if (isFull || ++this.#arrivedPieces <= gathering.afterPieces) this.#wake()
+        else this.#gatherTimer ??= setTimeout(() => this.#wake(), gathering.ms)
       },
       onResponseEnd: ({ rawTrailers }) => {
         this.trailers = textsOf(rawTrailers)
@@ -239,6 +250,8 @@ export class HttpCall implements Disposable {
   }
 
   #wake(): void {
+    clearTimeout(this.#gatherTimer)
+    this.#gatherTimer = undefined
     this.#changed?.resolve()
     this.#changed = undefined
   }

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer, type RequestListener } from 'node:http'
+import { createServer, type RequestListener, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import { readsChunks, recycled } from '../../../src/runtime/chunks.ts'
 import { HttpConnections } from '../../../src/runtime/http-connections.ts'
 import fc from '../../support/fast-check.ts'
@@ -152,4 +152,31 @@ test('responses that share recycled memory keep their bytes and trailers, in wha
     }),
     { numRuns: 30 }
   )
+})
+
+test('lines that come one by one are read together after the first few, also before the response ends', async t => {
+  const lines = Array.from({ length: 100 }, (_, at) => `line ${at}\n`)
+  const responding = Promise.withResolvers<ServerResponse>()
+  using world = await openWorld((_, response) => responding.resolve(response))
+  using call = world.post()
+  const response = await responding.promise
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const reads: string[] = []
+  const reading = (async () => {
+    for await (const bytes of call.content()) reads.push(String(bytes))
+  })()
+  const arrivedBytes = () => reads.join('').length + call.waitingBytes
+  for (const [at, line] of lines.entries()) {
+    response.write(line)
+    while (arrivedBytes() < lines.slice(0, at + 1).join('').length) await turn()
+  }
+  assert.deepEqual(reads, lines.slice(0, 16))
+
+  t.mock.timers.tick(20)
+  await turn()
+  assert.deepEqual(reads.slice(16), [lines.slice(16).join('')])
+
+  response.end('last')
+  await reading
+  assert.deepEqual(reads.slice(17), ['last'])
 })
