@@ -73,6 +73,14 @@ interface AskOptions extends TransferOptions {
   readonly streamKey?: string
 }
 
+/** A request of another member. */
+interface Served {
+  readonly from: PeerId
+  /** Only an offer has it. */
+  readonly arriving?: ReturnType<KuboTracker['expectBlocks']>
+  readonly signal: AbortSignal
+}
+
 type Note = FoundBlock | MissingBlock | SizedBlock
 type Item = Block | Note
 
@@ -155,12 +163,11 @@ export class KuboBlocks {
     await Array.fromAsync(answer.read(signal))
   }
 
-  async #takeOffer(roots: readonly Cid[], blocks: readonly Block[], from: PeerId, signal: AbortSignal): Promise<void> {
-    const { kubo, bitswap, guard, tracker, requireState } = this.#parts
+  async #takeOffer(roots: readonly Cid[], blocks: readonly Block[], { from, arriving, signal }: Required<Served>): Promise<void> {
+    const { kubo, bitswap, guard, requireState } = this.#parts
     const left = new Map(blocks.map(block => [block.cid, block]))
     if (roots.length === 0 || roots.some(root => !left.has(blockCid(root)))) throw invalid('the offer lacks one of its roots')
     requireState()
-    using arriving = tracker.expectBlocks(roots)
     // Only `supply` wakes a `pin/add` that waits already, so such a root goes last, and by itself. For one root that is also the cheaper call.
     const supplied = (roots.length === 1 ? roots : arriving.fetching).flatMap(cid => {
       const block = left.get(blockCid(cid))
@@ -170,6 +177,8 @@ export class KuboBlocks {
     if (left.size > 0) await kubo.write([...left.values()], { purpose: 'pipeline', signal })
     await inParallel(supplied, root => bitswap.supply(root, { purpose: 'pipeline', signal }))
     arriving.onStored()
+    // The pins need not wait until the answer is sent.
+    arriving[Symbol.dispose]()
     for (const { bytes } of blocks) this.offeredBytes += bytes.length
   }
 
@@ -248,15 +257,27 @@ export class KuboBlocks {
 
   async *#answerEach(stream: Duplex, from: PeerId, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const received: (BlockRequest | Block)[] = []
-    for await (const item of decodeSeries(chunksOf(stream), requestJson)) {
-      if (item instanceof EndOfBlocks) yield* encodeBlocks(this.#answer(received.splice(0), from, signal), noteJson, { isErrorNoted: true })
-      else received.push(item)
+    let arriving: Served['arriving']
+    try {
+      for await (const item of decodeSeries(chunksOf(stream), requestJson)) {
+        if (item instanceof EndOfBlocks) {
+          yield* encodeBlocks(this.#answer(received.splice(0), { from, signal, ...(arriving && { arriving }) }), noteJson, {
+            isErrorNoted: true
+          })
+          arriving?.[Symbol.dispose]()
+          arriving = undefined
+        } else if (received.push(item) === 1 && 'action' in item && item.action === 'offer')
+          // The pins may be agreed before the last block is here, and must not fetch the blocks a second time.
+          arriving = this.#parts.tracker.expectBlocks(item.cids)
+      }
+    } finally {
+      arriving?.[Symbol.dispose]()
     }
   }
 
-  async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], from: PeerId, signal: AbortSignal): AsyncGenerator<Item> {
+  async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], { from, arriving, signal }: Served): AsyncGenerator<Item> {
     if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
-    if (request.action === 'offer') return await this.#takeOffer(request.cids, blocks as Block[], from, signal) // only blocks follow a request
+    if (arriving) return await this.#takeOffer(request.cids, blocks as Block[], { from, arriving, signal }) // only blocks follow a request
     yield* this.#local(request, blocks as Block[], { purpose: 'restore', signal }) // only blocks follow a request
   }
 }

@@ -19,6 +19,7 @@ import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Abortable, AbortScope } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
+import type { SmallUploads } from '../pipeline/small-uploads.ts'
 import type { KuboTracker } from '../tracker/tracker.ts'
 import type { PinHooks } from './pin-hooks.ts'
 import type { PinSets } from './sets.ts'
@@ -36,7 +37,8 @@ export interface Uploads {
   receiversOf(cid: Cid): readonly PeerId[]
   /** See `SmallUploads`. */
   isSmall(cid: Cid): boolean
-  offer(pin: Pin, before: Pin | undefined): void
+  readAhead: SmallUploads['readAhead']
+  offer: SmallUploads['offer']
 }
 
 export interface UploadParts {
@@ -75,10 +77,13 @@ export async function pinUpload(parts: UploadParts, cid: Cid, call: PinCall): Pr
     using set = await sets.join('uploads', cid, { isBrief: isSmall })
 
     // Step 2.
+    using reading = call.isComplete ? uploads.readAhead(cid, call) : undefined
     await pinInKubo(parts, cid, call, { isSmall })
+    const content = await reading?.content
 
     // Steps 3 to 5. The holders take step 6 when they apply the entry.
-    const pin = await parts.pin(cid, { ...call, placedBy: isSmall ? set.first : undefined, onChecked: uploads.offer })
+    const onChecked: UploadCall['onChecked'] = (checked, before) => uploads.offer(checked, before, content)
+    const pin = await parts.pin(cid, { ...call, placedBy: isSmall ? set.first : undefined, onChecked })
     await uploads.noteArrival(pin)
     if (scope && pin.replaced) await parts.hooks().quotas.repeated(scope, cid)
     return pin

@@ -1,10 +1,12 @@
 /**
  * Sends the blocks of small uploads to their holders while their pins are being agreed, in one offer for each holder of a set. By Bitswap
  * they would set out only after that, and take two more round trips, behind whatever large pins are being copied.
+ * Between near members this also serves files of up to 1 MiB, for which Bitswap spends most of its time waiting between its messages.
  *
  * This is only a hint. Nothing waits for it, its answer counts for nothing, and each holder proves its copy with `pin/add` as always.
  */
-import { blockCid, inlineBytes } from '../../src/blocks/cids.ts'
+import { decode as decodeDagPb } from '@ipld/dag-pb'
+import { blockCid, dagPbCodec, inlineBytes, partsOf } from '../../src/blocks/cids.ts'
 import { linksOf } from '../../src/blocks/links.ts'
 import type { Block } from '../../src/blocks/types.ts'
 import { messageOf } from '../../src/errors.ts'
@@ -24,13 +26,22 @@ export interface SmallUploadsParts {
   readonly candidates: () => readonly Candidate[]
   /** Whether the member has reported that it takes offers. */
   readonly takesOffers: (peer: PeerId) => boolean
+  readonly areMembersNear: () => boolean
   readonly tasks: Pick<Tasks, 'run'>
   readonly log: Log
+}
+
+/** Dispose of it once the pin is agreed or refused. */
+export interface ReadAhead extends Disposable {
+  /** Never rejects. `null` if the content is too large for an offer, or not all here. */
+  readonly content: Promise<OfferedContent | null>
 }
 
 interface Upload {
   readonly pin: Pin
   readonly before: Pin | undefined
+  /** It is absent unless it was read ahead. */
+  readonly content: OfferedContent | undefined
 }
 
 interface ReservedRoot {
@@ -38,12 +49,20 @@ interface ReservedRoot {
   readonly bytes: number
 }
 
-type Readings = ReadonlyMap<Cid, Promise<OfferedContent | undefined>>
+type Readings = ReadonlyMap<Cid, Promise<OfferedContent | null>>
 
 /** More would not arrive within the time of the agreement on a slow link, and Bitswap would send it a second time. */
 const small = { bytesMax: 256 << 10, blocksMax: 16 } as const
+/** The limit for near members: a file of 1 MiB with its framing. Bitswap is as quick at 2 MiB, and quicker above that. */
+const nearBytesMax = (1 << 20) + (4 << 10)
+/** Uploads that are read ahead at a time. Under more load Bitswap is better, because it needs less processor time. */
+const readAheadsMax = 4
+/** The most bytes of one upload for all its holders together. At 100 Mbit/s they arrive before the holders stop waiting for them. */
+const copiedBytesMax = 9 << 20
 /** Bytes on their way to one member. Further uploads are copied by Bitswap, so a member that hangs holds little memory here. */
 const offeredBytesMax = 2 << 20
+/** Blocks of one upload that are read from Kubo at a time. */
+const readsMax = 4
 /** By this time Bitswap has brought the blocks. */
 const offerMs = 10_000
 const pageBytes = 4_096
@@ -55,6 +74,7 @@ export class SmallUploads {
   readonly #offeredBytes = new Map<PeerId, number>()
   readonly #expected = new Recent<Cid, Block>(expectedBytesMax / pageBytes)
   readonly #waiting: Upload[] = []
+  #readAheads = 0
 
   constructor(parts: SmallUploadsParts) {
     this.#parts = parts
@@ -70,31 +90,61 @@ export class SmallUploads {
     return this.#expected.get(blockCid(root)) !== undefined
   }
 
-  /** Call it once all checks of the pin have passed, right before it is proposed. Returns at once. */
-  offer(pin: Pin, before: Pin | undefined): void {
-    if (pin.mode === 'recursive' && this.#waiting.push({ pin, before }) === 1)
+  /**
+   * Reads an upload while this Kubo pins it, so that its offer reaches the holders before its pin does.
+   * @returns `undefined` if it is not worth that now
+   */
+  readAhead(root: Cid, { signal }: Abortable): ReadAhead | undefined {
+    const isWorthIt = !this.isSmall(root) && this.#readAheads < readAheadsMax && this.#parts.areMembersNear() && this.#able().length > 0
+    if (!isWorthIt) return undefined
+    const limit = new AbortScope([signal], { ms: offerMs })
+    const reading = new DisposableStack()
+    reading.use(limit)
+    this.#readAheads++
+    reading.defer(() => this.#readAheads--)
+    return Object.assign(reading, { content: this.#read(root, nearBytesMax, limit) })
+  }
+
+  /**
+   * Call it once all checks of the pin have passed, right before it is proposed. Returns at once.
+   * @param content the result of {@link readAhead}
+   */
+  offer(pin: Pin, before: Pin | undefined, content?: OfferedContent | null): void {
+    if (pin.mode === 'recursive' && content !== null && this.#waiting.push({ pin, before, content }) === 1)
       afterMicrotasks(() => this.#offerAll(this.#waiting.splice(0)))
   }
 
+  /** The other members that take offers now. */
+  #able(): readonly PeerId[] {
+    const { self, candidates, takesOffers } = this.#parts
+    return candidates().flatMap(candidate => (candidate.id !== self && canTake(candidate) && takesOffers(candidate.id) ? candidate.id : []))
+  }
+
   #offerAll(uploads: readonly Upload[]): void {
-    const { self, candidates, takesOffers, tasks } = this.#parts
-    const able = candidates().filter(candidate => candidate.id !== self && canTake(candidate) && takesOffers(candidate.id))
-    const rootsFor = (peer: PeerId): readonly Cid[] =>
-      uploads.flatMap(({ pin, before }) => (holds(peer, pin) && !(before && holds(peer, before)) ? pin.cid : []))
-    const offers = able.map(({ id }) => ({ peer: id, roots: this.#withinLimit(id, rootsFor(id)) })).filter(({ roots }) => roots.length > 0)
+    const able = this.#able()
+    const isNewAt = (peer: PeerId, { pin, before }: Upload): boolean => holds(peer, pin) && !(before && holds(peer, before))
+    const affordable = uploads.filter(upload => {
+      const bytes = bytesOf(upload.content?.blocks ?? [])
+      return bytes <= small.bytesMax || bytes * able.filter(peer => isNewAt(peer, upload)).length <= copiedBytesMax
+    })
+    const uploadsFor = (peer: PeerId): readonly Upload[] => affordable.filter(upload => isNewAt(peer, upload))
+    const offers = able.map(peer => ({ peer, roots: this.#withinLimit(peer, uploadsFor(peer)) })).filter(({ roots }) => roots.length > 0)
     if (offers.length === 0) return
-    tasks.run('small uploads', async stop => {
+    this.#parts.tasks.run('small uploads', async stop => {
       using limit = new AbortScope([stop], { ms: offerMs })
       const roots = new Set(offers.flatMap(({ roots }) => roots.map(({ root }) => root)))
-      const contents = new Map(roots.values().map(root => [root, this.#read(root, limit)] as const))
+      const contents = new Map<Cid, Promise<OfferedContent | null>>()
+      for (const { pin, content } of affordable)
+        if (roots.delete(pin.cid)) contents.set(pin.cid, content ? Promise.resolve(content) : this.#read(pin.cid, small.bytesMax, limit))
       await Promise.all(offers.map(({ peer, roots }) => this.#send(peer, roots, contents, limit)))
     })
   }
 
   /** Reserves the most that each root can take, and leaves out those that do not fit. */
-  #withinLimit(peer: PeerId, roots: readonly Cid[]): readonly ReservedRoot[] {
-    return roots.flatMap(root => {
-      const bytes = Math.max(pageBytes, this.#expected.get(blockCid(root))?.bytes.length ?? small.bytesMax)
+  #withinLimit(peer: PeerId, uploads: readonly Upload[]): readonly ReservedRoot[] {
+    return uploads.flatMap(({ pin: { cid: root }, content }) => {
+      const knownBytes = content ? bytesOf(content.blocks) : this.#expected.get(blockCid(root))?.bytes.length
+      const bytes = Math.max(pageBytes, knownBytes ?? small.bytesMax)
       if ((this.#offeredBytes.get(peer) ?? 0) + bytes > offeredBytesMax) return []
       this.#count(peer, bytes)
       return { root, bytes }
@@ -109,7 +159,7 @@ export class SmallUploads {
     { signal }: { readonly signal: AbortSignal }
   ): Promise<void> {
     try {
-      const contents = (await Promise.all(roots.map(({ root }) => reading.get(root)))).filter(content => content !== undefined)
+      const contents = (await Promise.all(roots.map(({ root }) => reading.get(root)))).filter(content => !!content)
       if (contents.length > 0) await this.#parts.kubos.offer(peer, contents, { signal })
     } catch (error) {
       this.#parts.log.debug({ cid: roots[0]?.root, peer, reason: messageOf(error) }, 'blocks of small uploads not sent')
@@ -124,26 +174,35 @@ export class SmallUploads {
     else this.#offeredBytes.set(peer, sum)
   }
 
-  /** Never rejects. @returns `undefined` if the content is not small, or not all here */
-  async #read(root: Cid, options: Abortable): Promise<OfferedContent | undefined> {
-    if (inlineBytes(root) !== undefined) return undefined
+  /** Never rejects. @returns `null` if the content is beyond the limits, or not all here */
+  async #read(root: Cid, bytesMax: number, options: Abortable): Promise<OfferedContent | null> {
+    if (inlineBytes(root) !== undefined) return null
     const cids = new Set([blockCid(root)])
     const blocks: Block[] = []
-    let bytes = 0
     try {
-      for (const cid of cids) {
-        const block = this.#expected.get(cid) ?? (await this.#parts.batches.get(cid, options))
-        this.#expected.delete(cid)
-        if ('fault' in block) return undefined
-        blocks.push(block)
-        bytes += block.bytes.length
-        for (const link of linksOf(block)) if (inlineBytes(link) === undefined) cids.add(link)
-        if (bytes > small.bytesMax || cids.size > small.blocksMax) return undefined
+      while (blocks.length < cids.size) {
+        const next = [...cids].slice(blocks.length, blocks.length + readsMax)
+        for (const block of await Promise.all(next.map(cid => this.#expected.get(cid) ?? this.#parts.batches.get(cid, options)))) {
+          this.#expected.delete(block.cid)
+          if ('fault' in block || statedBytesBelow(block) > bytesMax) return null
+          blocks.push(block)
+          for (const link of linksOf(block)) if (inlineBytes(link) === undefined) cids.add(link)
+        }
+        if (bytesOf(blocks) > bytesMax || cids.size > small.blocksMax) return null
       }
     } catch (error) {
       this.#parts.log.debug({ cid: root, reason: messageOf(error) }, 'blocks of a small upload not read')
-      return undefined
+      return null
     }
     return { root, blocks }
   }
+}
+
+function bytesOf(blocks: readonly Block[]): number {
+  return blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
+}
+
+/** Only the links of dag-pb state sizes. They spare reading the leaves of a large file. */
+function statedBytesBelow({ cid, bytes }: Block): number {
+  return partsOf(cid).codec === dagPbCodec ? decodeDagPb(bytes).Links.reduce((sum, { Tsize = 0 }) => sum + Tsize, 0) : 0
 }

@@ -68,7 +68,7 @@ export function buildContent(lower: LowerLayers, peers: PeersParts, admission: A
       }
       return refusals
     },
-    areNear: () => peers.distances.areNear(agreed.members()),
+    areNear: peers.areMembersNear,
     farHolder: (block, options) => blocks.farHolder(block, options)
   }
   const repairer = new BlockRepairer({ kubo: ipfs.kubo, members: () => memberBlocks, isDenied, clock })

@@ -76,7 +76,7 @@ export interface LaterParts {
   readonly pipelines: {
     readonly holder: Pipelines
     readonly source: Pick<PipelineSource, 'receiversOf'>
-    readonly smallUploads: Pick<SmallUploads, 'offer' | 'isSmall'>
+    readonly smallUploads: Pick<SmallUploads, 'offer' | 'isSmall' | 'readAhead'>
     readonly receiver: { readonly isBusy: boolean }
   }
 }

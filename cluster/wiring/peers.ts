@@ -169,6 +169,7 @@ export function buildPeers(
     absences,
     lag,
     distances,
+    areMembersNear: (): boolean => distances.areNear(lower.agreed.members()),
     capabilities,
     duties,
     invitations,

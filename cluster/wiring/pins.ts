@@ -12,6 +12,7 @@ import { Pins } from '../pins/pins.ts'
 import { Relocator } from '../pins/relocator.ts'
 import { ReplicationChanges } from '../pins/replication-changes.ts'
 import { completeUncheckedUpload, type UncheckedUploadParts } from '../pins/unchecked-uploads.ts'
+import type { Uploads } from '../pins/upload.ts'
 import { ExpectedSpace } from '../repair/expected-space.ts'
 import { RepairLoop } from '../repair/repair-loop.ts'
 import type { CopiesParts } from './copies.ts'
@@ -39,7 +40,7 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
     // With the root alone as its path, the permit would go by the record of this very pin.
     admitFetch: () => later.parts.admission.reads.admit([])
   }
-  const uploads = {
+  const uploads: Uploads = {
     completeUnchecked: (cid: Cid, options: { isOfCustomer: boolean } & Abortable) => completeUncheckedUpload(unchecked, cid, options),
     pinWithoutLinks: (cid: Cid, options: Abortable) => ipfs.kubo.blocks.pinWithoutLinks(cid, options),
     lacksBlock: async (cid: Cid, options: Abortable) =>
@@ -47,10 +48,11 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
     noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
     receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
     isSmall: (cid: Cid) => later.parts.pipelines.smallUploads.isSmall(cid),
-    offer: (pin: Pin, before: Pin | undefined) => later.parts.pipelines.smallUploads.offer(pin, before)
+    readAhead: (cid, options) => later.parts.pipelines.smallUploads.readAhead(cid, options),
+    offer: (pin, before, content) => later.parts.pipelines.smallUploads.offer(pin, before, content)
   }
   const rowsMax = settings.etcd === null ? Number.POSITIVE_INFINITY : etcdRowsMax
-  const areMembersNear = () => peers.distances.areNear(agreed.members())
+  const { areMembersNear } = peers
   const pins = new Pins({ ...shared, areMembersNear, self, uploads, resolve, isUnder: owners.isUnder, tracker, rowsMax }, settings.pins)
   const defaults = liveFactors(settings)
   const changes = new BulkChanges({ ...shared, pins, isLeader, rowsMax })

@@ -50,6 +50,7 @@ export function buildPipelines(lower: LowerLayers, { peers, pins, content, admis
     batches: kubo.batches,
     kubos: content.kubos,
     takesOffers: peer => settings.hasPipelines && lower.monitor.of(peer)?.report.takesOffers === true,
+    areMembersNear: peers.areMembersNear,
     tasks
   })
   const start = (): void => {

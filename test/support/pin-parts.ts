@@ -15,5 +15,6 @@ export const uploads: PinsParts['uploads'] = {
   noteArrival: async () => {},
   receiversOf: () => [],
   isSmall: () => false,
+  readAhead: () => undefined,
   offer() {}
 }

@@ -14,8 +14,10 @@ const [self, second, third, fourth] = [1, 2, 3, 4].map(peerId) as [PeerId, PeerI
 
 function world({
   states = {},
+  isNear = false,
   answer = async () => {}
 }: {
+  isNear?: boolean
   states?: Record<string, Partial<Candidate>>
   answer?: () => Promise<void>
 } = {}) {
@@ -31,13 +33,15 @@ function world({
       }
     },
     candidates: () => [self, second, third, fourth].map(id => ({ id, isAlive: true, freeBytes: 1e9, ...states[id] })),
+    areMembersNear: () => isNear,
     takesOffers: peer => peer !== fourth,
     tasks: new Tasks((_, error) => assert.ifError(error)),
     log: openLog({ level: 'silent', name: 'test' })
   })
   const offer = async (cid: Cid, allocations: PeerId[], before?: PeerId[]) => {
     const pin = { ...examplePin, cid, mode: 'recursive', allocations } as const
-    uploads.offer(pin, before && { ...pin, allocations: before })
+    using reading = isNear ? uploads.readAhead(cid, {}) : undefined
+    uploads.offer(pin, before && { ...pin, allocations: before }, reading && (await reading.content))
     await turn()
     return offers.splice(0)
   }
@@ -95,4 +99,30 @@ test('a set is one offer for each holder, without the roots that are large or ca
       [third, [known.cid]]
     ])
   )
+})
+
+test('near members are offered a file of up to 1 MiB, and others none above 256 KiB', async () => {
+  for (const [isNear, leaves, leafBytes, offered] of [
+    [true, 4, 256 << 10, 5],
+    [true, 16, 1_000, undefined],
+    [true, 5, 256 << 10, undefined],
+    [false, 2, 256 << 10, undefined]
+  ] as const) {
+    const { dags, offer } = world({ isNear })
+    const root = dags.node(Array.from({ length: leaves }, () => dags.leaf(leafBytes)))
+    const [[, cids] = []] = await offer(root, [self, second])
+    assert.equal(cids?.length, offered, `${leaves} leaves of ${leafBytes} bytes`)
+  }
+})
+
+test('a member that does not answer is sent at most 2 MiB of larger files, and four uploads are read ahead at a time', async () => {
+  const { dags, offer, uploads } = world({ isNear: true, answer: () => new Promise(() => {}) })
+  const root = dags.node([dags.leaf(400 << 10), dags.leaf(400 << 10)])
+  let sent = 0
+  for (let count = 0; count < 5; count++) sent += (await offer(root, [second])).length
+  assert.equal(sent, 2)
+
+  using readings = new DisposableStack()
+  const isReadAhead = () => readings.use(uploads.readAhead(root, {})) !== undefined
+  assert.deepEqual(Array.from({ length: 5 }, isReadAhead), [true, true, true, true, false])
 })
