@@ -3,7 +3,7 @@
  * they would set out only after that, and take two more round trips, behind whatever large pins are being copied.
  * Between near members this also serves files of up to 1 MiB, for which Bitswap spends most of its time waiting between its messages.
  *
- * This is only a hint. Nothing waits for it, its answer counts for nothing, and each holder proves its copy with `pin/add` as always.
+ * This is only a hint. No call waits for the transfer, its answer counts for nothing, and each holder proves its copy with `pin/add` as always.
  */
 import { decode as decodeDagPb } from '@ipld/dag-pb'
 import { blockCid, dagPbCodec, inlineBytes, partsOf } from '../../src/blocks/cids.ts'

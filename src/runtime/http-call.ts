@@ -208,7 +208,7 @@ export class HttpCall implements Disposable {
         if (bytes.length === 0) return
         this.#pieces.push(bytes)
         this.#waitingBytes += bytes.length
-        // One read of the socket has less, so only a busy reader pauses the connection.
+        // The reader resumes the connection when it has taken the bytes, and waits again.
         const isFull = this.#waitingBytes >= chunkBytes
         if (isFull) controller.pause()
         if (isFull || ++this.#arrivedPieces <= gathering.afterPieces) this.#wake()
