@@ -69,6 +69,8 @@ const pageBytes = 4_096
 /** Half of this is more than an upload can be ahead of Kubo's answer. */
 const expectedBytesMax = 32 << 20
 
+const uploadEnded = new Error('the upload has ended')
+
 export class SmallUploads {
   readonly #parts: SmallUploadsParts
   readonly #offeredBytes = new Map<PeerId, number>()
@@ -100,6 +102,8 @@ export class SmallUploads {
     const limit = new AbortScope([signal], { ms: offerMs })
     const reading = new DisposableStack()
     reading.use(limit)
+    // If the pin fails first, a call to a hanging Kubo would otherwise stay open without a time limit.
+    reading.defer(() => limit.abort(uploadEnded))
     this.#readAheads++
     reading.defer(() => this.#readAheads--)
     return Object.assign(reading, { content: this.#read(root, nearBytesMax, limit) })

@@ -23,9 +23,15 @@ function world({
 } = {}) {
   const dags = new Dags()
   const offers: [PeerId, readonly Cid[]][] = []
+  const readSignals: (AbortSignal | undefined)[] = []
   const uploads = new SmallUploads({
     self,
-    batches: { get: async cid => ({ cid, bytes: dags.blocks.get(cid) ?? assert.fail('Kubo does not answer') }) },
+    batches: {
+      async get(cid, { signal }) {
+        readSignals.push(signal)
+        return { cid, bytes: dags.blocks.get(cid) ?? assert.fail('Kubo does not answer') }
+      }
+    },
     kubos: {
       offer(peer, contents) {
         offers.push([peer, contents.flatMap(({ blocks }) => blocks.map(({ cid }) => cid))])
@@ -45,7 +51,7 @@ function world({
     await turn()
     return offers.splice(0)
   }
-  return { dags, offer, uploads }
+  return { dags, offer, uploads, readSignals }
 }
 
 test('all blocks go to the new holders that can take them, the root first', async () => {
@@ -125,4 +131,12 @@ test('a member that does not answer is sent at most 2 MiB of larger files, and f
   using readings = new DisposableStack()
   const isReadAhead = () => readings.use(uploads.readAhead(root, {})) !== undefined
   assert.deepEqual(Array.from({ length: 5 }, isReadAhead), [true, true, true, true, false])
+})
+
+test('the reading ahead ends with its upload', () => {
+  const { dags, uploads, readSignals } = world({ isNear: true })
+  const reading = uploads.readAhead(dags.leaf(), {})
+  assert.equal(readSignals[0]?.aborted, false)
+  reading?.[Symbol.dispose]()
+  assert.equal(readSignals[0]?.aborted, true)
 })
