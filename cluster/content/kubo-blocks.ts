@@ -73,11 +73,13 @@ interface AskOptions extends TransferOptions {
   readonly streamKey?: string
 }
 
+type Arriving = ReturnType<KuboTracker['expectBlocks']>
+
 /** A request of another member. */
 interface Served {
   readonly from: PeerId
-  /** Only an offer has it. */
-  readonly arriving?: ReturnType<KuboTracker['expectBlocks']>
+  /** The pins that wait for the blocks of an offer. It is `undefined` for any other request. */
+  readonly arriving: Arriving | undefined
   readonly signal: AbortSignal
 }
 
@@ -163,7 +165,8 @@ export class KuboBlocks {
     await Array.fromAsync(answer.read(signal))
   }
 
-  async #takeOffer(roots: readonly Cid[], blocks: readonly Block[], { from, arriving, signal }: Required<Served>): Promise<void> {
+  async #takeOffer(roots: readonly Cid[], blocks: readonly Block[], arriving: Arriving, { from, signal }: Served): Promise<void> {
+    using _waiting = arriving
     const { kubo, bitswap, guard, requireState } = this.#parts
     const left = new Map(blocks.map(block => [block.cid, block]))
     if (roots.length === 0 || roots.some(root => !left.has(blockCid(root)))) throw invalid('the offer lacks one of its roots')
@@ -177,8 +180,6 @@ export class KuboBlocks {
     if (left.size > 0) await kubo.write([...left.values()], { purpose: 'pipeline', signal })
     await inParallel(supplied, root => bitswap.supply(root, { purpose: 'pipeline', signal }))
     arriving.onStored()
-    // The pins need not wait until the answer is sent.
-    arriving[Symbol.dispose]()
     for (const { bytes } of blocks) this.offeredBytes += bytes.length
   }
 
@@ -257,27 +258,29 @@ export class KuboBlocks {
 
   async *#answerEach(stream: Duplex, from: PeerId, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const received: (BlockRequest | Block)[] = []
-    let arriving: Served['arriving']
+    let arriving: Arriving | undefined
     try {
       for await (const item of decodeSeries(chunksOf(stream), requestJson)) {
         if (item instanceof EndOfBlocks) {
-          yield* encodeBlocks(this.#answer(received.splice(0), { from, signal, ...(arriving && { arriving }) }), noteJson, {
-            isErrorNoted: true
-          })
-          arriving?.[Symbol.dispose]()
+          yield* encodeBlocks(this.#answer(received.splice(0), { from, arriving, signal }), noteJson, { isErrorNoted: true })
           arriving = undefined
-        } else if (received.push(item) === 1 && 'action' in item && item.action === 'offer')
-          // The pins may be agreed before the last block is here, and must not fetch the blocks a second time.
-          arriving = this.#parts.tracker.expectBlocks(item.cids)
+          continue
+        }
+        // The pins of an offer may be agreed before its last block is here. They wait from now on, or they would fetch the blocks too.
+        const beginsOffer = received.length === 0 && 'action' in item && item.action === 'offer'
+        if (beginsOffer) arriving = this.#parts.tracker.expectBlocks(item.cids)
+        received.push(item)
       }
     } finally {
+      // The stream may have broken off within an offer.
       arriving?.[Symbol.dispose]()
     }
   }
 
-  async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], { from, arriving, signal }: Served): AsyncGenerator<Item> {
+  async *#answer([request, ...blocks]: readonly (BlockRequest | Block)[], served: Served): AsyncGenerator<Item> {
+    const { arriving, signal } = served
     if (request === undefined || 'bytes' in request) throw invalid('the stream of blocks begins without a request')
-    if (arriving) return await this.#takeOffer(request.cids, blocks as Block[], { from, arriving, signal }) // only blocks follow a request
+    if (arriving) return await this.#takeOffer(request.cids, blocks as Block[], arriving, served) // only blocks follow a request
     yield* this.#local(request, blocks as Block[], { purpose: 'restore', signal }) // only blocks follow a request
   }
 }

@@ -8,7 +8,7 @@
 import { decode as decodeDagPb } from '@ipld/dag-pb'
 import { blockCid, dagPbCodec, inlineBytes, partsOf } from '../../src/blocks/cids.ts'
 import { linksOf } from '../../src/blocks/links.ts'
-import type { Block } from '../../src/blocks/types.ts'
+import { type Block, bytesOf } from '../../src/blocks/types.ts'
 import { messageOf } from '../../src/errors.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
@@ -31,7 +31,7 @@ export interface SmallUploadsParts {
   readonly log: Log
 }
 
-/** Dispose of it once the pin is agreed or refused. */
+/** The reading of an upload's blocks before its pin is checked. Dispose of it once the pin is agreed or refused. */
 export interface ReadAhead extends Disposable {
   /** Never rejects. `null` if the content is too large for an offer, or not all here. */
   readonly content: Promise<OfferedContent | null>
@@ -40,7 +40,7 @@ export interface ReadAhead extends Disposable {
 interface Upload {
   readonly pin: Pin
   readonly before: Pin | undefined
-  /** It is absent unless it was read ahead. */
+  /** The blocks of the upload, if they were read ahead. */
   readonly content: OfferedContent | undefined
 }
 
@@ -94,7 +94,7 @@ export class SmallUploads {
 
   /**
    * Reads an upload while this Kubo pins it, so that its offer reaches the holders before its pin does.
-   * @returns `undefined` if it is not worth that now
+   * @returns `undefined` if the block is in memory already, several uploads are being read, or no near member takes offers
    */
   readAhead(root: Cid, { signal }: Abortable): ReadAhead | undefined {
     const isWorthIt = !this.isSmall(root) && this.#readAheads < readAheadsMax && this.#parts.areMembersNear() && this.#able().length > 0
@@ -188,9 +188,11 @@ export class SmallUploads {
         const next = [...cids].slice(blocks.length, blocks.length + readsMax)
         for (const block of await Promise.all(next.map(cid => this.#expected.get(cid) ?? this.#parts.batches.get(cid, options)))) {
           this.#expected.delete(block.cid)
-          if ('fault' in block || statedBytesBelow(block) > bytesMax) return null
+          if ('fault' in block) return null
+          const links = linksOf(block)
+          if (links.length > 0 && statedBytesBelow(block) > bytesMax) return null
           blocks.push(block)
-          for (const link of linksOf(block)) if (inlineBytes(link) === undefined) cids.add(link)
+          for (const link of links) if (inlineBytes(link) === undefined) cids.add(link)
         }
         if (bytesOf(blocks) > bytesMax || cids.size > small.blocksMax) return null
       }
@@ -202,11 +204,7 @@ export class SmallUploads {
   }
 }
 
-function bytesOf(blocks: readonly Block[]): number {
-  return blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
-}
-
-/** Only the links of dag-pb state sizes. They spare reading the leaves of a large file. */
+/** The bytes that the links of a block claim to lead to, so that a large file is recognised by its root. Only dag-pb states them. */
 function statedBytesBelow({ cid, bytes }: Block): number {
   return partsOf(cid).codec === dagPbCodec ? decodeDagPb(bytes).Links.reduce((sum, { Tsize = 0 }) => sum + Tsize, 0) : 0
 }

@@ -13,7 +13,7 @@
  * The list proves nothing: another pin may have come to share a block. So the remover checks each one (`features/takedown/leftovers.ts`).
  */
 import { z } from 'zod'
-import type { Block } from '../../src/blocks/types.ts'
+import { type Block, bytesOf } from '../../src/blocks/types.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
 import { type Pause, Wakeup, type Worker } from '../../src/runtime/worker.ts'
 import type { Cid } from '../../src/types.ts'
@@ -124,7 +124,7 @@ export class Fragments {
   onWritten(pipeline: string, blocks: readonly Block[], root: Cid | undefined): Promise<void> {
     const account = this.#accountOf(pipeline)
     account.activeUntilMs = Math.max(account.activeUntilMs, this.#parts.clock.monotonicMs() + activeMs.batch)
-    const bytes = blocks.reduce((sum, block) => sum + block.bytes.length, 0)
+    const bytes = bytesOf(blocks)
     return this.#append(pipeline, { bytes, cids: blocks.map(({ cid }) => cid), roots: root === undefined ? [] : [root] })
   }
 

@@ -1,7 +1,7 @@
 /** Builds what changes the pinset: calls of clients, imports, and what the leader does at intervals. */
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import { nameOf } from '../../src/text/name-lists.ts'
-import type { Cid, IpfsPath, Pin } from '../../src/types.ts'
+import type { IpfsPath, Pin } from '../../src/types.ts'
 import { CompleteHolders } from '../copies/complete-holders.ts'
 import { missingBytesAt } from '../copies/missing-bytes.ts'
 import { BulkChanges } from '../pins/bulk-changes.ts'
@@ -41,13 +41,12 @@ export function buildPins({ self, clock, settings, pinset, agreed, ipfs, feature
     admitFetch: () => later.parts.admission.reads.admit([])
   }
   const uploads: Uploads = {
-    completeUnchecked: (cid: Cid, options: { isOfCustomer: boolean } & Abortable) => completeUncheckedUpload(unchecked, cid, options),
-    pinWithoutLinks: (cid: Cid, options: Abortable) => ipfs.kubo.blocks.pinWithoutLinks(cid, options),
-    lacksBlock: async (cid: Cid, options: Abortable) =>
-      (await ipfs.kubo.missing({ cid, mode: 'recursive' }, options))?.code === 'bad_block',
-    noteArrival: (pin: Pin) => later.parts.arrivals.noteUpload(pin),
-    receiversOf: (cid: Cid) => later.parts.pipelines.source.receiversOf(cid),
-    isSmall: (cid: Cid) => later.parts.pipelines.smallUploads.isSmall(cid),
+    completeUnchecked: (cid, options) => completeUncheckedUpload(unchecked, cid, options),
+    pinWithoutLinks: (cid, options) => ipfs.kubo.blocks.pinWithoutLinks(cid, options),
+    lacksBlock: async (cid, options) => (await ipfs.kubo.missing({ cid, mode: 'recursive' }, options))?.code === 'bad_block',
+    noteArrival: pin => later.parts.arrivals.noteUpload(pin),
+    receiversOf: cid => later.parts.pipelines.source.receiversOf(cid),
+    isSmall: cid => later.parts.pipelines.smallUploads.isSmall(cid),
     readAhead: (cid, options) => later.parts.pipelines.smallUploads.readAhead(cid, options),
     offer: (pin, before, content) => later.parts.pipelines.smallUploads.offer(pin, before, content)
   }

@@ -104,3 +104,7 @@ export interface BlockSink {
   /** Takes a verified block that `look` did not have. A parent comes before its children. The walk waits, so this is the backpressure. */
   put(block: Block & WantedBlock & FoundBlock, options: Abortable): Promise<void> | void
 }
+
+export function bytesOf(blocks: readonly Block[]): number {
+  return blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
+}

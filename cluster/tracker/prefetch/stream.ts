@@ -60,7 +60,8 @@ const runBlocks = 16
 /** Ends at the first block that no member gives: content from outside the cluster would cost a call to each member for every round. */
 export async function stream(roots: readonly Cid[], options: StreamOptions): Promise<void> {
   // The walk may read many megabytes of this Kubo before it asks for a far holder, which would slow down a fetch that needs no help.
-  if (options.shape === 'bulk') return options.members.areNear() ? undefined : void (await walkOnce(roots, options))
+  if (options.shape === 'bulk' && options.members.areNear()) return
+  if (options.shape === 'bulk') return void (await walkOnce(roots, options))
   for (let pass = 0, open = roots; pass < passesMax; pass++) {
     open = await skipKnown(open, options)
     if (!(await walkOnce(open, options)).hasMetKnown) return

@@ -3,7 +3,7 @@
  * whatever the state of that member's copy, and otherwise from the network.
  */
 import { examine } from '../../../src/blocks/links.ts'
-import type { Block, MissingBlock } from '../../../src/blocks/types.ts'
+import { type Block, bytesOf, type MissingBlock } from '../../../src/blocks/types.ts'
 import { isFault, messageOf, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
@@ -204,7 +204,7 @@ export class BlockRepairer {
     for await (const item of members.readBlocks(asked, { ahead: 0, first: undefined, isUnverified: false, signal })) {
       if ('bytes' in item) held.push(item)
       else giveUp(item.cid, { reason: reasonOf(item), mayPass: item.kind === 'unreachable' })
-      if (held.reduce((sum, { bytes }) => sum + bytes.length, 0) >= batchBytes) await write(held.splice(0))
+      if (bytesOf(held) >= batchBytes) await write(held.splice(0))
     }
     await write(held)
   }

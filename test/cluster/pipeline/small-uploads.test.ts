@@ -15,9 +15,11 @@ const [self, second, third, fourth] = [1, 2, 3, 4].map(peerId) as [PeerId, PeerI
 function world({
   states = {},
   isNear = false,
+  members = [self, second, third, fourth],
   answer = async () => {}
 }: {
   isNear?: boolean
+  members?: readonly PeerId[]
   states?: Record<string, Partial<Candidate>>
   answer?: () => Promise<void>
 } = {}) {
@@ -38,7 +40,7 @@ function world({
         return answer()
       }
     },
-    candidates: () => [self, second, third, fourth].map(id => ({ id, isAlive: true, freeBytes: 1e9, ...states[id] })),
+    candidates: () => members.map(id => ({ id, isAlive: true, freeBytes: 1e9, ...states[id] })),
     areMembersNear: () => isNear,
     takesOffers: peer => peer !== fourth,
     tasks: new Tasks((_, error) => assert.ifError(error)),
@@ -139,4 +141,12 @@ test('the reading ahead ends with its upload', () => {
   assert.equal(readSignals[0]?.aborted, false)
   reading?.[Symbol.dispose]()
   assert.equal(readSignals[0]?.aborted, true)
+})
+
+test('a file of 1 MiB is offered to eight holders, and left to Bitswap with twelve', async () => {
+  const others = Array.from({ length: 12 }, (_, at) => peerId(10 + at))
+  const { dags, offer } = world({ isNear: true, members: [self, ...others] })
+  const root = dags.node(Array.from({ length: 4 }, () => dags.leaf(256 << 10)))
+  assert.equal((await offer(root, others.slice(0, 8))).length, 8)
+  assert.equal((await offer(root, others)).length, 0)
 })
