@@ -5,6 +5,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { lockOwnerOf } from '../../cli/folder/lock.ts'
 import { FlotillaClient } from '../../src/client/node-client.ts'
 import { bin } from './command.ts'
 import { type Command, DaemonProcess, ownDaemon } from './daemon-process.ts'
@@ -127,9 +128,11 @@ export class LocalCluster implements AsyncDisposable {
     return Number(number)
   }
 
-  /** Sends a signal to the current process of a peer, which may have been restarted. Default: SIGKILL. */
-  async kill(number: number, signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
-    process.kill(await this.pidOf(number), signal)
+  /** Sends SIGKILL to a peer, and waits until its folder is free: on a busy machine, a restart can be quicker than the end of a process. */
+  async kill(number: number): Promise<void> {
+    const pid = await this.pidOf(number)
+    process.kill(pid, 'SIGKILL')
+    await until(`peer ${number} ends`, async () => (await lockOwnerOf(this.peer(number).dir)) !== pid)
   }
 
   /** Sends SIGTERM to a peer, and waits until it has ended. */
