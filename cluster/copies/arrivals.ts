@@ -50,7 +50,7 @@ const witnessesMax = 4
 /** A frozen member delays an upload by at most this time. */
 const witnessWaitMs = 900
 /** The uploads of this time share one call to each witness, unless their receiver is no holder. */
-const announceMs = 250
+const announceMs = 1_000
 const storeKey = key('p/checkpoint')
 
 const checkpointShape = tuple({

@@ -14,11 +14,16 @@ import type { Entry, MessageOf } from './types.ts'
 
 /** Sends each follower as much as its window allows. */
 export function replicate(node: Node): void {
+  let replacesHeartbeats = node.reads.length === 0 && node.followers.size > 0
   for (const follower of node.followers.values()) {
+    const { match, next } = follower
     while (sendAppend(node, follower)) {
       // Continues until the window is full or everything is sent.
     }
+    replacesHeartbeats &&= next === match + 1 && follower.next > next
   }
+  // Followers that have answered all earlier appends need no heartbeat beside a new one. Only heartbeats confirm reads, and find lost appends.
+  if (replacesHeartbeats) node.heartbeatElapsed = 0
 }
 
 /** @returns whether to call it again at once */
