@@ -129,3 +129,7 @@ export function messageOf(error: unknown): string {
 export function reasonOf(error: unknown, reasons: Readonly<Record<string, string>>): string {
   return reasons[String((error as NodeJS.ErrnoException).code)] ?? messageOf(error)
 }
+
+export function notPinned(cid: Cid): ClusterError {
+  return ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
+}

@@ -1,7 +1,7 @@
 /** Has the holders read their copies, and joins their results. A holder that gives none counts as a failure. */
 import { z } from 'zod'
 import type { CheckOptions, CheckProgress } from '../../src/api/checks.ts'
-import { ClusterError, isFault, messageOf } from '../../src/errors.ts'
+import { isFault, messageOf, notPinned } from '../../src/errors.ts'
 import { type Abortable, deadline } from '../../src/runtime/lifetime.ts'
 import { merged } from '../../src/runtime/merged.ts'
 import type { Cid, PeerId, Pin } from '../../src/types.ts'
@@ -59,7 +59,8 @@ export class PinChecks {
   /** See `ChecksApi.checkPins`. */
   async *check({ cid, signal }: CheckOptions = {}): AsyncIterable<CheckProgress> {
     const { pinset, members } = this.#parts
-    const pin = cid === undefined ? null : ((await pinset.get(cid)) ?? throwNotPinned(cid))
+    const pin = cid === undefined ? null : ((await pinset.get(cid)) ?? null)
+    if (cid !== undefined && pin === null) throw notPinned(cid)
     const holders = members().filter(({ id }) => pin === null || holds(id, pin))
     const totals = { copies: 0, bytes: 0 }
     let hasFailed = false
@@ -126,10 +127,6 @@ export class PinChecks {
       await tracker.check({ cid: pin?.cid ?? null, onStep, signal })
     }
   }
-}
-
-function throwNotPinned(cid: Cid): never {
-  throw ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
 }
 
 function failedStep(reason: string): CheckStep {

@@ -1,7 +1,7 @@
 /** Has the holders of a pin scrub and repair their copies, or stop fetching it. A holder that does not answer shows as such in the status. */
 
 import type { CoreApi } from '../../src/api/core.ts'
-import { ClusterError } from '../../src/errors.ts'
+import { notPinned } from '../../src/errors.ts'
 import { type Abortable, AbortScope, unlessAborted } from '../../src/runtime/lifetime.ts'
 import type { Cid, PeerId, PinStatus } from '../../src/types.ts'
 import type { Endpoint } from '../net/endpoint.ts'
@@ -80,7 +80,7 @@ export class PinRecovery {
   async #onHolders(call: Pick<Endpoint<Cid, null>, 'callOr'>, cid: Cid, { local, signal }: RecoveryOptions): Promise<PinStatus> {
     const { rpc, pinset, statuses } = this.#parts
     const pin = await pinset.get(cid)
-    if (pin === undefined) throw ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
+    if (pin === undefined) throw notPinned(cid)
     const holders = this.#peers(local).filter(peer => holds(peer, pin))
     await Promise.all(holders.map(peer => call.callOr(rpc, peer, cid, { signal, fallback: () => null })))
     return statuses.one(cid, { local, signal })

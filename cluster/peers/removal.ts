@@ -11,6 +11,7 @@ import type { Signed } from '../../src/api/call-options.ts'
 import { refused } from '../../src/errors.ts'
 import { batches } from '../../src/runtime/batches.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { Counts } from '../../src/runtime/counts.ts'
 import { type Abortable, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { counted } from '../../src/text/counted.ts'
 import { nameOf, namesOf } from '../../src/text/name-lists.ts'
@@ -61,7 +62,7 @@ const arriving = { pinsMax: 1_000, checks: 3 } as const
 export class PeerRemoval {
   readonly #parts: PeerRemovalParts
   /** For each peer, the number of running calls that remove it. */
-  readonly #leaving = new Map<PeerId, number>()
+  readonly #leaving = new Counts<PeerId>()
   #hasLeft = false
 
   constructor(parts: PeerRemovalParts) {
@@ -128,9 +129,7 @@ export class PeerRemoval {
 
   #mark(peer: PeerId): Disposable {
     const change = (by: number) => {
-      const calls = (this.#leaving.get(peer) ?? 0) + by
-      if (calls > 0) this.#leaving.set(peer, calls)
-      else this.#leaving.delete(peer)
+      this.#leaving.add(peer, by)
       this.#parts.onLeavingChange()
     }
     change(1)

@@ -4,9 +4,11 @@
  *
  * A free slot goes to the owner with the fewest lists. A slow reader may keep its slot for hours, so an owner without a list gets one at once.
  */
+
 import type { ListOptions, Reader, Scoped } from '../../src/api/call-options.ts'
 import { ClusterError } from '../../src/errors.ts'
 import type { Clock } from '../../src/runtime/clock.ts'
+import { Counts } from '../../src/runtime/counts.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { RateLimitedLine } from '../../src/runtime/rate-limited-line.ts'
 import { TimeSlicer } from '../../src/runtime/time-slicer.ts'
@@ -137,7 +139,7 @@ class Queue {
   readonly #settings: ListLimiterSettings
   readonly #active = new Map<Reader, ReaderProgress>()
   /** The number of active lists of each owner that has any. */
-  readonly #owners = new Map<string, number>()
+  readonly #owners = new Counts<string>()
   /** Lists that wait, the oldest first. */
   readonly #waiting = new Set<Waiting>()
   /** Checks readers and waiting lists. Runs only while a list waits. */
@@ -164,7 +166,7 @@ class Queue {
 
   /** The oldest list of the owner that has the fewest active ones. */
   get #next(): Waiting | undefined {
-    const activeOf = ({ owner }: Waiting): number => this.#owners.get(owner) ?? 0
+    const activeOf = ({ owner }: Waiting): number => this.#owners.of(owner)
     let next: Waiting | undefined
     for (const waiting of this.#waiting) if (next === undefined || activeOf(waiting) < activeOf(next)) next = waiting
     return next
@@ -205,11 +207,9 @@ class Queue {
 
   #begin(reader: Reader, owner: string): void {
     this.#recordProgress(reader)
-    this.#owners.set(owner, (this.#owners.get(owner) ?? 0) + 1)
+    this.#owners.add(owner, 1)
     reader.onDone(() => {
-      const left = (this.#owners.get(owner) ?? 1) - 1
-      if (left === 0) this.#owners.delete(owner)
-      else this.#owners.set(owner, left)
+      this.#owners.add(owner, -1)
       this.#active.delete(reader)
       const next = this.#next
       if (next && this.#hasSlotFor(next.owner)) next.begin()

@@ -4,7 +4,9 @@
  *
  * Each upload is decided on the pin that the one before it leaves, so the result and every rollback are those of calls in a row.
  */
+
 import assert from 'node:assert/strict'
+import { Counts } from '../../src/runtime/counts.ts'
 import type { Abortable } from '../../src/runtime/lifetime.ts'
 import type { Mutexes } from '../../src/runtime/mutexes.ts'
 import { whenAllAbort } from '../../src/runtime/shared-step.ts'
@@ -32,7 +34,7 @@ export class MergedUploads {
   readonly #parts: MergedUploadsParts
   /** For each CID with a round under way, the uploads that wait for the next round. */
   readonly #waiting = new Map<Cid, Upload[]>()
-  readonly #uploads = new Map<Cid, number>()
+  readonly #uploads = new Counts<Cid>()
 
   constructor(parts: MergedUploadsParts) {
     this.#parts = parts
@@ -43,13 +45,7 @@ export class MergedUploads {
    * @returns `isContended` if this peer is agreeing another upload of `cid`, so that a change of its own would be a conflict
    */
   enter(cid: Cid): Disposable & { readonly isContended: boolean } {
-    const count = (step: number): number => {
-      const uploads = (this.#uploads.get(cid) ?? 0) + step
-      if (uploads === 0) this.#uploads.delete(cid)
-      else this.#uploads.set(cid, uploads)
-      return uploads
-    }
-    return { isContended: count(1) > 1, [Symbol.dispose]: () => void count(-1) }
+    return { ...this.#uploads.hold(cid), isContended: this.#uploads.of(cid) > 1 }
   }
 
   /** @param decide gives an operation that pins, with no condition but the version @throws as `decide`, and as `Pins.agree` */

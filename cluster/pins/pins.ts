@@ -5,7 +5,7 @@
 
 import type { OfOwner, Scoped, Signed } from '../../src/api/call-options.ts'
 import type { AgreedPin, PinCall, UnpinCall } from '../../src/api/core.ts'
-import { ClusterError, invalid, isFault, refused } from '../../src/errors.ts'
+import { ClusterError, invalid, isFault, notPinned, refused } from '../../src/errors.ts'
 import {
   chosenPeersOf,
   combinedFactors,
@@ -45,7 +45,6 @@ import {
   hasExpired,
   type IsUnder,
   merged,
-  notPinned,
   type PinContext,
   type PinEdit,
   type PrefixOf,

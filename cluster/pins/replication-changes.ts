@@ -4,7 +4,7 @@
  */
 import type { OfOwner, Signed } from '../../src/api/call-options.ts'
 import { type ReplicationChange, type ReplicationOutcome, replicationPinsMax, type SelectedPin } from '../../src/api/replication.ts'
-import { ClusterError, invalid, refused } from '../../src/errors.ts'
+import { ClusterError, invalid, notPinned, refused } from '../../src/errors.ts'
 import { chosenPeersOf, isStaged, ownRequests, type PinRequest, requestId, requestsOf, withRequests } from '../../src/pin-requests.ts'
 import { areValidFactors, expectedFactors } from '../../src/policy.ts'
 import { batches } from '../../src/runtime/batches.ts'
@@ -15,7 +15,7 @@ import { allocate, isLowered } from '../placement/allocator.ts'
 import type { BulkChanges, BulkItem } from './bulk-changes.ts'
 import type { Owners } from './owners.ts'
 import type { PinsParts, Prepared } from './pins.ts'
-import { asSeen, capped, hasExpired, notPinned } from './request-edits.ts'
+import { asSeen, capped, hasExpired } from './request-edits.ts'
 
 export interface ReplicationChangesParts
   extends Pick<PinsParts, 'consensus' | 'pinset' | 'candidates' | 'completeHolders' | 'requireState' | 'time'> {

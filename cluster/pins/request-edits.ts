@@ -11,7 +11,7 @@ import type { TokenScope } from '../../src/api/call-options.ts'
 import type { PinCall, UnpinCall } from '../../src/api/core.ts'
 import { underPrefix } from '../../src/api/customers.ts'
 import { allows } from '../../src/api/rights.ts'
-import { ClusterError, invalid, refused } from '../../src/errors.ts'
+import { ClusterError, invalid, notPinned, refused } from '../../src/errors.ts'
 import {
   isServiceRequestOf,
   isStaged,
@@ -278,10 +278,6 @@ export function capped({ replicationMin, replicationMax }: Replication, scope: T
   const cap = scope?.copiesMax ?? null
   const lowered = (copies: number) => (cap !== null && (copies === -1 || copies > cap) ? cap : copies)
   return { replicationMin: lowered(replicationMin), replicationMax: lowered(replicationMax) }
-}
-
-export function notPinned(cid: Cid): ClusterError {
-  return ClusterError.traceless({ code: 'not_pinned', cid }, 'pin is not part of the pinset')
 }
 
 /** The request that a call names, or else the caller's ordinary one. @throws ClusterError `not_pinned` if a named one does not exist */

@@ -5,11 +5,13 @@
  *
  * This is only a hint. No call waits for the transfer, its answer counts for nothing, and each holder proves its copy with `pin/add` as always.
  */
+
 import { decode as decodeDagPb } from '@ipld/dag-pb'
 import { blockCid, dagPbCodec, inlineBytes, partsOf } from '../../src/blocks/cids.ts'
 import { linksOf } from '../../src/blocks/links.ts'
 import { type Block, bytesOf } from '../../src/blocks/types.ts'
 import { messageOf } from '../../src/errors.ts'
+import { Counts } from '../../src/runtime/counts.ts'
 import { type Abortable, AbortScope, type Tasks } from '../../src/runtime/lifetime.ts'
 import type { Log } from '../../src/runtime/log.ts'
 import { Recent } from '../../src/runtime/recent.ts'
@@ -73,7 +75,7 @@ const uploadEnded = new Error('the upload has ended')
 
 export class SmallUploads {
   readonly #parts: SmallUploadsParts
-  readonly #offeredBytes = new Map<PeerId, number>()
+  readonly #offeredBytes = new Counts<PeerId>()
   readonly #expected = new Recent<Cid, Block>(expectedBytesMax / pageBytes)
   readonly #waiting: Upload[] = []
   #readAheads = 0
@@ -149,8 +151,8 @@ export class SmallUploads {
     return uploads.flatMap(({ pin: { cid: root }, content }) => {
       const knownBytes = content ? bytesOf(content.blocks) : this.#expected.get(blockCid(root))?.bytes.length
       const bytes = Math.max(pageBytes, knownBytes ?? small.bytesMax)
-      if ((this.#offeredBytes.get(peer) ?? 0) + bytes > offeredBytesMax) return []
-      this.#count(peer, bytes)
+      if (this.#offeredBytes.of(peer) + bytes > offeredBytesMax) return []
+      this.#offeredBytes.add(peer, bytes)
       return { root, bytes }
     })
   }
@@ -168,14 +170,8 @@ export class SmallUploads {
     } catch (error) {
       this.#parts.log.debug({ cid: roots[0]?.root, peer, reason: messageOf(error) }, 'blocks of small uploads not sent')
     } finally {
-      for (const { bytes } of roots) this.#count(peer, -bytes)
+      for (const { bytes } of roots) this.#offeredBytes.add(peer, -bytes)
     }
-  }
-
-  #count(peer: PeerId, bytes: number): void {
-    const sum = (this.#offeredBytes.get(peer) ?? 0) + bytes
-    if (sum === 0) this.#offeredBytes.delete(peer)
-    else this.#offeredBytes.set(peer, sum)
   }
 
   /** Never rejects. @returns `null` if the content is beyond the limits, or not all here */

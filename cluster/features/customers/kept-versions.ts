@@ -5,8 +5,10 @@
  * the members' Kubos, because the size that a root states may be false, and a measured size outlasts its blocks. The rows are local, not
  * agreed. An owner never pays for the versions that others have made of the same CID.
  */
+
 import { ownRequests, requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
+import { Counts } from '../../../src/runtime/counts.ts'
 import { type Abortable, deadline, type Tasks } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
 import type { Worker } from '../../../src/runtime/worker.ts'
@@ -76,7 +78,7 @@ export class KeptVersions {
   readonly #parts: KeptVersionsParts
   readonly #accounts = new Map<string, Account>()
   /** The number of rows that name each CID, as the old or as the new version. */
-  readonly #rowCounts = new Map<Cid, number>()
+  readonly #rowCounts = new Counts<Cid>()
   readonly #locks = new Mutexes<string>()
 
   constructor(parts: KeptVersionsParts) {
@@ -276,11 +278,7 @@ export class KeptVersions {
   }
 
   #countRow({ from, to }: Link, sign: 1 | -1): void {
-    for (const cid of [from, to]) {
-      const count = (this.#rowCounts.get(cid) ?? 0) + sign
-      if (count === 0) this.#rowCounts.delete(cid)
-      else this.#rowCounts.set(cid, count)
-    }
+    for (const cid of [from, to]) this.#rowCounts.add(cid, sign)
   }
 
   #write(write: WriteOp): void {

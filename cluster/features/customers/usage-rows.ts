@@ -1,5 +1,7 @@
 /** The rows in which a peer keeps what each prefix uses: an entry for each of its pins, and their totals. They are local, not agreed. */
+
 import { decode, encode } from 'cborg'
+import { Counts } from '../../../src/runtime/counts.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid, PinMode } from '../../../src/types.ts'
 import { key, prefixRange } from '../../state/store/keys.ts'
@@ -27,7 +29,7 @@ export class Totals {
   /** Pins without a measured size. */
   unmeasured = 0
   /** Number of pins by size class. Unlike a maximum, it stays right when pins are removed. */
-  readonly #classes = new Map<number, number>()
+  readonly #classes = new Counts<number>()
 
   /** An upper bound that is at most a tenth above the size of the largest pin. */
   get largestBytes(): number {
@@ -41,9 +43,7 @@ export class Totals {
     if (!isMeasured) this.unmeasured += sign
     if (!bytes) return
     const sizeClass = Math.ceil(classesPerDoubling * Math.log2(bytes))
-    const count = (this.#classes.get(sizeClass) ?? 0) + sign
-    if (count === 0) this.#classes.delete(sizeClass)
-    else this.#classes.set(sizeClass, count)
+    this.#classes.add(sizeClass, sign)
   }
 
   /** @param isComplete whether all pins of the prefix were counted */

@@ -4,7 +4,7 @@
  */
 
 import type { DenyRule } from '../../../src/api/takedown.ts'
-import { ClusterError, messageOf, refused } from '../../../src/errors.ts'
+import { ClusterError, messageOf, notPinned, refused } from '../../../src/errors.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Wakeup, type Worker } from '../../../src/runtime/worker.ts'
@@ -13,7 +13,6 @@ import type { Cid, Pin } from '../../../src/types.ts'
 import type { EmitEvent } from '../../events/events.ts'
 import type { BulkChanges } from '../../pins/bulk-changes.ts'
 import type { Pins, Prepared } from '../../pins/pins.ts'
-import { notPinned } from '../../pins/request-edits.ts'
 import type { Pinset } from '../../state/pinset.ts'
 import { pinOfRow } from '../../state/tables/trash.ts'
 import type { LocalBlockIndex } from '../block-index/block-index.ts'

@@ -1,12 +1,13 @@
 /** A wait ends whenever its caller has enough, even if a peer answers at that very moment. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Copy } from '../../../cluster/copies/copy.ts'
 import { type WaitParts, waitForCopies } from '../../../cluster/copies/wait.ts'
 import { OwnPins, type OwnPinsParts } from '../../../cluster/features/customers/own-pins.ts'
-import { notPinned } from '../../../cluster/pins/request-edits.ts'
 import type { ClusterApi } from '../../../src/api/cluster-api.ts'
 import { followOptionsOf } from '../../../src/api/copy-levels.ts'
+import { notPinned } from '../../../src/errors.ts'
 import { requestsOf, withRequests } from '../../../src/pin-requests.ts'
 import type { PeerId, Pin } from '../../../src/types.ts'
 import { noFailover } from '../../support/copies-world.ts'
