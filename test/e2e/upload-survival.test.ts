@@ -96,8 +96,8 @@ test('an upload that succeeds survives the loss of a machine, and one without a 
   const folder = owned.adopt(await mkdtemp(join(tmpdir(), 'flotilla-survival-')), made => rm(made, { recursive: true }))
   const names = Object.keys(interfaces).filter(name => browser !== undefined || name !== 'the dashboard')
 
-  async function prepare(member: number): Promise<Upload> {
-    const content = randomBytes(pick([1, 2_000, 300_000, 3_000_000]) + 16)
+  async function prepare(member: number, bytes = pick([1, 2_000, 300_000, 3_000_000])): Promise<Upload> {
+    const content = randomBytes(bytes + 16)
     const file = join(folder, 'upload.bin')
     await writeFile(file, content)
     const cid = JSON.parse((await world.source.call('add?only-hash=true', formOf(content))).text).Hash
@@ -145,6 +145,8 @@ test('an upload that succeeds survives the loss of a machine, and one without a 
       await untilAllHave(world, upload.cid)
     }
 
+    await killSecondMember(await prepare(pick(members), pick([1, 2_000])), pick(names.filter(name => name !== 'the dashboard')))
+
     const [member, states] = [pick(members), pick(withoutSecondMember)]
     await using ends = new AsyncDisposableStack()
     await sicken(member, states, ends)
@@ -167,6 +169,22 @@ test('an upload that succeeds survives the loss of a machine, and one without a 
     await settled(world.daemons)
   }
 })
+
+/** Only the second member is left. It is killed right after the answer, and its Kubo collects garbage before its peer is back. */
+async function killSecondMember(upload: Upload, name: string): Promise<void> {
+  const { world, member, cid, content } = upload
+  const [second, third] = [(member + 1) % members.length, (member + 2) % members.length]
+  await world.kubo(third).kill()
+  await interfaces[name]?.(upload)
+  await Promise.all([member, second].flatMap(killed => [world.kubo(killed).kill(), world.kill(killed)]))
+  await world.kubo(member).empty()
+  await world.kubo(second).run()
+  await world.kubo(second).call('repo/gc')
+  assert.ok(content.equals(await storedIn(world.kubo(second), cid)), `${name} has succeeded, and the second member has lost it`)
+  await Promise.all([member, third].map(other => world.kubo(other).run()))
+  await Promise.all([member, second].map(killed => world.start(killed)))
+  await untilAllHave(world, cid)
+}
 
 /** What this Kubo alone can give of a file. */
 async function storedIn({ url }: TestKubo, cid: string): Promise<Buffer> {
