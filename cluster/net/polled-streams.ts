@@ -15,7 +15,7 @@ export const pollFields = { run: z.string().max(64), isFirst: z.boolean(), waitM
 export interface Poll {
   readonly run: string
   readonly isFirst: boolean
-  /** The call is answered after this time, even if there is no item. */
+  /** The call waits this long for a first item. */
   readonly waitMs: number
 }
 
@@ -51,6 +51,8 @@ interface Session<Item> {
 
 const itemsMax = 1_000
 const waitMs = 2_000
+/** A response waits this long for further items. Otherwise a garbage collection would cost a hundred calls a second. */
+const gatherMs = 100
 /** The work is stopped after this time without a call. */
 const abandonedMs = 20_000
 
@@ -70,6 +72,9 @@ export class PolledStreams<Item> {
     if (session === undefined) throw new ClusterError({ code: 'not_ready' }, `the ${this.#settings.name} was stopped there`)
     session.polledMs = this.#parts.clock.monotonicMs()
     if (session.items.length === 0 && !session.isOver) await Promise.race([session.changed.promise, this.#sleep(waitMs, signal)])
+    let isDue = false
+    const due = this.#sleep(Math.min(waitMs, gatherMs), signal).then(() => (isDue = true))
+    while (!isDue && !session.isOver && session.items.length < itemsMax) await Promise.race([session.changed.promise, due])
     const items = session.items.splice(0)
     notify(session)
     if (session.isOver) {

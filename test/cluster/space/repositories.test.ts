@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { GcSessions } from '../../../cluster/space/gc-sessions.ts'
 import { Repositories } from '../../../cluster/space/repositories.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
@@ -176,6 +177,17 @@ test('a caller that does not poll applies backpressure to the collection', async
     isOver = page.isOver
   }
   assert.equal(sum, 5_000)
+})
+
+test('blocks that are removed one after another share a response, which does not wait once the collection is over', async () => {
+  const clock = { ...systemClock, sleep: (_ms: number, options?: { signal?: AbortSignal }) => systemClock.sleep(3_600_000, options) }
+  async function* collect() {
+    for (let block = 0; block < 20; block++) yield await nextTurn({ cid: null, error: '' })
+  }
+  await using tasks = new Tasks(() => {})
+  const runs = new GcSessions({ collection: { collect }, clock, tasks })
+  const { items, isOver } = await runs.answer({ run: 'a', isFirst: true, waitMs: 1_000 }, tasks.signal)
+  assert.deepEqual([items.length, isOver], [20, true])
 })
 
 test('a collection whose caller stops polling is aborted', async () => {
