@@ -238,7 +238,7 @@ test('uploads in quick succession share one call to each witness, which leaves o
   const arrivedAtWitness = () => pins.filter(pin => world.arrivals(c).of(pin) === 'arrived').length
   await until('the witness knows of the first', () => arrivedAtWitness() === 1)
   world.change(uploads[5] ?? assert.fail(), null)
-  await world.clock.advance(250)
+  await world.clock.advance(1_000)
   await until('the witness knows of the others', () => arrivedAtWitness() > 1)
   assert.deepEqual([arrivedAtWitness(), calls.callCount()], [9, 2 * (ids.length - 1)])
 })

@@ -261,6 +261,29 @@ test('a follower that has everything but missed the commit learns it from the ne
   assert.equal(single(flush(b), 'heartbeat_reply').token, 3)
 })
 
+test('appends replace heartbeats only while every follower answers them, and no read waits', () => {
+  const heartbeatsBeside = (answering: readonly string[], { isReading = false } = {}) => {
+    const a = createRaft('a', { founding: three, settings: { heartbeatTicks: 2 } })
+    lead(a, ['b'])
+    for (const from of ['b', 'c']) acknowledge(a, from, 1)
+    flush(a)
+    if (isReading) a.read(1)
+    flush(a)
+    let heartbeats = 0
+    for (let change = 0; change < 6; change++) {
+      propose(a)
+      flush(a)
+      for (const from of answering) acknowledge(a, from, a.status().lastIndex)
+      a.tick()
+      heartbeats += only(flush(a), 'heartbeat').length
+    }
+    return heartbeats
+  }
+  assert.equal(heartbeatsBeside(['b', 'c']), 0)
+  assert.equal(heartbeatsBeside(['b']), 6)
+  assert.equal(heartbeatsBeside(['b', 'c'], { isReading: true }), 6)
+})
+
 test('the commit index is what a majority acknowledged in this term, in whatever order', async () => {
   const acknowledgements = fc.array(fc.record({ from: fc.constantFrom('b', 'c', 'd', 'e', 'l'), index: fc.nat(14), isOld: fc.boolean() }))
   await fc.assert(
