@@ -99,6 +99,7 @@ const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   'Set up': [
     lazy('up', 'Run a private cluster with its own Kubos on this machine', () => import('./up/up.ts')),
     lazy('install', 'Run a peer and its Kubo as services of this machine', () => import('./install/install.ts')),
+    lazy('migrate', 'Replace ipfs-cluster on this machine, or go back to it', () => import('./migrate/migrate.ts')),
     lazy('init', 'Create the configuration and the identity of a peer', () => import('./commands/init.ts')),
     lazy('daemon', 'Run a peer until it is stopped', () => import('./daemon/daemon.ts')),
     lazy('config', 'Show and change settings for all peers at once', () => import('./commands/config.ts')),

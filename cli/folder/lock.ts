@@ -135,7 +135,7 @@ function runningOwner(text: string): number | undefined {
   return isAlive(pid) ? pid : undefined
 }
 
-function isAlive(pid: number): boolean {
+export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)
   } catch (error) {

@@ -20,11 +20,15 @@ export class NodeTransport implements HttpTransport {
   readonly #basePath: string
   readonly #agent: Agent
 
-  constructor({ origin, basePath, socketPath }: HttpTarget) {
+  constructor({ origin, basePath, socketPath }: HttpTarget, { acceptsAnyCertificate = false } = {}) {
     this.#origin = origin
     this.#basePath = basePath
     this.#agent = new Agent({
-      connect: watchedConnector({ timeout: connectMs, ...(socketPath !== undefined && { socketPath }) }),
+      connect: watchedConnector({
+        timeout: connectMs,
+        ...(socketPath !== undefined && { socketPath }),
+        ...(acceptsAnyCertificate && { rejectUnauthorized: false })
+      }),
       headersTimeout: headersTimeoutMs,
       bodyTimeout: idleTimeoutMs
     })

@@ -38,8 +38,8 @@ const changingNothing = [
   ...['name ls', 'name show', 'name history', 'deny ls', 'publish ls', 'follow ls', 'backup check', 'state info'],
   ...['peers ls', 'peers invitations', 'peers plan', 'token ls', 'token show', 'secret status']
 ]
-/** It would change the services of the machine that runs the test. */
-const untried = ['install']
+/** They would change the services of the machine that runs the test. */
+const untried = ['install', 'migrate']
 
 // Evidence for: Exit code
 test('every command that changes something does its work with a closed output, or fails', { timeout: 300_000 }, async () => {

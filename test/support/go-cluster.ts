@@ -131,6 +131,12 @@ export class Machines implements AsyncDisposable {
     return { what: 'ipfs-cluster', machines: this.all, daemons, [Symbol.asyncDispose]: () => stopAll(daemons) }
   }
 
+  /** Starts the ipfs-cluster of one machine again. */
+  startAlone({ home }: Machine): DaemonProcess {
+    const env = { ...process.env, IPFS_CLUSTER_PATH: join(home, '.ipfs-cluster') }
+    return new DaemonProcess([join(ipfsClusterFolder, 'ipfs-cluster-service'), 'daemon'], { env })
+  }
+
   /** Starts flotilla in new folders that contain only `service.json` and `identity.json` of ipfs-cluster. */
   async startFlotilla(): Promise<RunningCluster> {
     const daemons: DaemonProcess[] = []
