@@ -13,7 +13,7 @@ import { syncFolder, writeAtomically } from '../../src/runtime/files.ts'
 import { counted } from '../../src/text/counted.ts'
 import type { Cid, Pin } from '../../src/types.ts'
 import { noteWrapped, Progress } from '../output.ts'
-import type { Journal, Participant } from './journal.ts'
+import { type Journal, nameOf, type Participant } from './journal.ts'
 import { isMarker, type Markers, markerOf } from './markers.ts'
 
 /** The advice on lists that differ follows this many rounds, because the first ones differ while a peer catches up. */
@@ -23,6 +23,14 @@ const roundPauseMsMax = 10_000
 const goneMs = 5_000
 /** Lets the coordinator's last change reach the others before its daemon stops, which saves them a longer wait. */
 const lingerMs = 500
+
+interface Round {
+  readonly round: number
+  /** The hash of this machine's list. */
+  readonly hash: string
+  /** Whether enough machines have the same list. */
+  readonly isShared: boolean
+}
 
 export class Agreement {
   readonly #markers: Markers
@@ -49,34 +57,24 @@ export class Agreement {
 
   /** The names of the peers that have not set this marker, or `undefined` if all have. */
   async lacking(...words: readonly (string | number)[]): Promise<string | undefined> {
-    const areSet = await Promise.all(this.#peers.map(({ id }) => this.#markers.has(this.marker(...words, id))))
-    const names = this.#peers.filter((_, at) => !areSet[at]).map(({ id, name }) => name || id)
-    return names.join(', ') || undefined
+    return (await this.#without(...words)).map(nameOf).join(', ') || undefined
   }
 
   /**
-   * Saves the agreed list in the journal's file.
-   * @param options.mayDiffer accepts lists that differ, which are then all imported
-   * @returns whether this machine's list has to be imported
+   * Saves this machine's list of the accepted round in the journal's file.
+   * @param options.keepsAll accepts lists that differ, which are then all imported
+   * @returns whether this machine has to import its list
    */
-  async agree({ mayDiffer }: { readonly mayDiffer: boolean }): Promise<boolean> {
+  async agree({ keepsAll }: { readonly keepsAll: boolean }): Promise<boolean> {
+    const markers = this.#markers
     // An earlier attempt may have left rounds. After this change, the daemon has applied those.
-    await this.#markers.set(this.marker(randomUUID()))
-    if (!this.isCoordinator) return this.#follow()
-    const first = (await this.#lastRound(0)) + 1
-    for (let round = first; ; round++) {
-      await this.#markers.set(this.marker('round', round))
-      const hash = await this.#takePart(round)
-      await this.#markers.until(() => this.lacking('listed', round))
-      let differing: string | undefined
-      await this.#markers.until(async () => void (differing = await this.lacking('hash', round, hash)))
-      if (differing === undefined || mayDiffer) {
-        if (differing) noteWrapped(`The lists of ${differing} differ from this one, so every pin of any list is kept.`)
-        return true
-      }
-      if (round === first + quietRounds) noteWrapped(`The lists of ${differing} still differ from this one. ${this.#adviceOnDifference}`)
-      await sleep(Math.min(roundPauseMsMax, (round - first) ** 2 * 100))
+    await markers.set(this.marker(randomUUID()))
+    const { round, hash, isShared } = await (this.isCoordinator ? this.#coordinate(keepsAll) : this.#follow())
+    if (!isShared && this.#hasMajorityRule && (await markers.read(() => markers.has(this.marker('majority', round))))) {
+      noteWrapped(`The list of this peer differs from that of most others, which is used. Its own stays in ${this.#journal.pinsFile}.`)
+      return false
     }
+    return this.isCoordinator || !(await markers.read(() => markers.has(this.marker('hash', round, hash, this.#coordinator.id))))
   }
 
   /** Returns once every machine knows that the last round was accepted, so that none needs the old cluster any more. */
@@ -103,29 +101,39 @@ export class Agreement {
     if (this.isCoordinator) await markers.remove(marker)
   }
 
-  async #follow(): Promise<boolean> {
+  async #coordinate(keepsAll: boolean): Promise<Round> {
     const markers = this.#markers
-    for (let round = 0; ;) {
-      await markers.until(async () => ((round = await this.#lastRound(round)) > 0 ? undefined : this.#coordinator.name || 'the others'))
-      const hash = await this.#takePart(round)
-      let isNeeded: boolean | undefined
-      await markers.until(async () => {
-        if (await markers.has(this.marker('round', round + 1))) return undefined
-        if (!(await markers.has(this.#agreed))) return 'the lists of the other machines'
-        isNeeded = !(await markers.has(this.marker('hash', round, hash, this.#coordinator.id)))
-        return undefined
-      })
-      if (isNeeded !== undefined) return isNeeded
+    const first = (await this.#lastRound(0)) + 1
+    for (let round = first; ; round++) {
+      await markers.set(this.marker('round', round))
+      const own = await this.#takePart(round)
+      if (own.isShared || (keepsAll && !this.#hasMajorityRule)) return own
+      if (this.#hasMajorityRule) {
+        await markers.until(() => this.lacking('compared', round))
+        if (keepsAll || (await markers.read(() => markers.has(this.marker('majority', round))))) return own
+      }
+      if (round === first + quietRounds) noteWrapped(`The lists of the peers still differ. ${this.#adviceOnDifference}`)
+      await sleep(Math.min(roundPauseMsMax, (round - first) ** 2 * 100))
     }
   }
 
-  /** @returns the hash of this machine's list */
-  async #takePart(round: number): Promise<string> {
+  async #follow(): Promise<Round> {
+    const markers = this.#markers
+    await markers.until(async () => ((await markers.has(this.marker('round', 1))) ? undefined : nameOf(this.#coordinator)))
+    for (let round = 1; ;) {
+      round = await this.#lastRound(round)
+      const own = await this.#takePart(round)
+      await this.#untilNext(round, async () => ((await markers.has(this.#agreed)) ? undefined : nameOf(this.#coordinator)))
+      if (await markers.read(() => markers.has(this.#agreed))) return own
+    }
+  }
+
+  async #takePart(round: number): Promise<Round> {
     const markers = this.#markers
     const { self } = this.#journal.state
     const key = this.marker('round', round)
     await markers.set(this.marker('closed', round, self))
-    await markers.until(async () => ((await markers.has(this.marker('round', round + 1))) ? undefined : this.lacking('closed', round)))
+    await this.#untilNext(round, () => this.lacking('closed', round))
     // After an interruption the list stays, because the others may have accepted its hash.
     let { list } = this.#journal.state
     if (list?.round !== key) {
@@ -135,7 +143,24 @@ export class Agreement {
     }
     await markers.set(this.marker('hash', round, list.hash, self))
     await markers.set(this.marker('listed', round, self))
-    return list.hash
+    await this.#untilNext(round, () => this.lacking('listed', round))
+    const { hash } = list
+    const differing = (await markers.read(() => this.#without('hash', round, hash))).length
+    if (!this.#hasMajorityRule) return { round, hash, isShared: differing === 0 }
+    const isShared = differing < this.#peers.length / 2
+    if (isShared) await markers.set(this.marker('majority', round))
+    await markers.set(this.marker('compared', round, self))
+    return { round, hash, isShared }
+  }
+
+  /** Waits as `Markers.until` does, but no longer once the coordinator has begun the next round. */
+  #untilNext(round: number, missing: () => Promise<string | undefined>): Promise<void> {
+    return this.#markers.until(async () => ((await this.#markers.has(this.marker('round', round + 1))) ? undefined : missing()))
+  }
+
+  async #without(...words: readonly (string | number)[]): Promise<readonly Participant[]> {
+    const areSet = await Promise.all(this.#peers.map(({ id }) => this.#markers.has(this.marker(...words, id))))
+    return this.#peers.filter((_, at) => !areSet[at])
   }
 
   async #saveList(): Promise<{ hash: string; pins: number }> {
@@ -163,16 +188,21 @@ export class Agreement {
 
   async #lastRound(known: number): Promise<number> {
     let round = known
-    await this.#markers.until(async () => {
-      while (await this.#markers.has(this.marker('round', round + 1))) round++
-      return undefined
-    })
+    while (await this.#markers.read(() => this.#markers.has(this.marker('round', round + 1)))) round++
     return round
   }
 
   async #answers({ id }: Participant): Promise<boolean> {
     const peers = await Array.fromAsync(this.#markers.client.peers(this.#markers.call))
     return peers.some(peer => peer.id === id && peer.error === '')
+  }
+
+  /**
+   * With Raft, a peer of ipfs-cluster that catches up from a snapshot keeps the pins that were removed meanwhile. Its list never becomes
+   * equal to the others, so that of the majority counts.
+   */
+  get #hasMajorityRule(): boolean {
+    return this.#journal.state.hasRaft && !this.#journal.state.isBack
   }
 
   get #agreed(): Cid {

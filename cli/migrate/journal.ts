@@ -76,3 +76,7 @@ export class Journal {
 export function journalFolderOf(flotillaFolder: string): string {
   return join(flotillaFolder, 'migration')
 }
+
+export function nameOf({ id, name }: Participant): string {
+  return name || id
+}

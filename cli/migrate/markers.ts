@@ -62,7 +62,14 @@ export class Markers {
   }
 
   async remove(marker: Cid): Promise<void> {
-    await this.until(async () => void ((await this.has(marker)) && (await this.client.unpin(marker, this.call))))
+    await this.read(async () => (await this.has(marker)) && this.client.unpin(marker, this.call))
+  }
+
+  /** Repeats `call` until the daemon answers it. */
+  async read<T>(call: () => Promise<T>): Promise<T> {
+    const results: T[] = []
+    await this.until(async () => void results.push(await call()))
+    return results[0] as T // The wait ends only with a result.
   }
 
   /** @param missing returns what is still waited for, or `undefined` to end the wait */

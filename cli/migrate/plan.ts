@@ -28,6 +28,11 @@ export interface MigrationPlan {
   readonly daemons: Readonly<Record<Service['name'], RunningDaemon | undefined>>
 }
 
+interface Found {
+  readonly service: Service
+  readonly daemon: RunningDaemon | undefined
+}
+
 interface PlanOptions {
   readonly isBack: boolean
   /** The folder of ipfs-cluster. */
@@ -54,17 +59,8 @@ export async function planMigration({ isBack, named }: PlanOptions): Promise<Mig
   if ((await realpath(folder).catch(() => folder)) === ipfsCluster.folder)
     throw invalid(`flotilla needs another folder than ${folder}: unset IPFS_CLUSTER_PATH, and name that folder with --ipfs-cluster-path`)
 
-  const pid = await lockOwnerOf(folder)
-  const own = pid === undefined ? undefined : await daemonOf(pid)
-  const flotilla: Service = isResumed
-    ? saved.flotilla
-    : {
-        name: 'flotilla',
-        folder,
-        program: [process.execPath, '--min-semi-space-size=8', '--max-semi-space-size=8', resolve(process.argv[1] ?? '')],
-        variables: !isBack ? {} : own?.isClosed === false ? own.variables : clusterVariablesIn((await localPeer()).variables),
-        unit: own?.unit ?? (isInstalled ? 'flotilla.service' : null)
-      }
+  const found = await findFlotilla(folder, { isBack, isInstalled })
+  const flotilla = isResumed ? saved.flotilla : found.service
   const identity = await identityOf(ipfsCluster.folder, ipfsCluster.variables)
   const state: MigrationState = isResumed
     ? saved
@@ -74,7 +70,7 @@ export async function planMigration({ isBack, named }: PlanOptions): Promise<Mig
   const config =
     converted?.config ??
     (await (isBack && journal.has('agreed') && !existsSync(configFileOf(folder)) ? formerConfig(ipfsCluster) : configOf(flotilla)))
-  const plan = { journal, identity, config, converted, daemons: { 'ipfs-cluster': daemon, flotilla: own } }
+  const plan = { journal, identity, config, converted, daemons: { 'ipfs-cluster': daemon, flotilla: found.daemon } }
   await check(plan)
   return plan
 }
@@ -108,10 +104,17 @@ async function check({ journal, identity, config, daemons }: MigrationPlan): Pro
   requireLogins(config)
 }
 
-async function findIpfsCluster(
-  named: string | undefined,
-  saved: Service | undefined
-): Promise<{ service: Service; daemon: RunningDaemon | undefined }> {
+async function findFlotilla(folder: string, { isBack, isInstalled }: { isBack: boolean; isInstalled: boolean }): Promise<Found> {
+  const pid = await lockOwnerOf(folder)
+  const daemon = pid === undefined ? undefined : await daemonOf(pid)
+  // The flags are those of `bin.js`.
+  const program = [process.execPath, '--min-semi-space-size=8', '--max-semi-space-size=8', resolve(process.argv[1] ?? '')]
+  const variables = !isBack ? {} : daemon?.isClosed === false ? daemon.variables : clusterVariablesIn((await localPeer()).variables)
+  const unit = daemon?.unit ?? (isInstalled ? 'flotilla.service' : null)
+  return { service: { name: 'flotilla', folder, program, variables, unit }, daemon }
+}
+
+async function findIpfsCluster(named: string | undefined, saved: Service | undefined): Promise<Found> {
   const running = await ipfsClusterDaemons()
   const isFolder = (folder: string): boolean => existsSync(configOfIpfsCluster(folder))
   const chosen = named ?? saved?.folder ?? pathIn(environment(), 'IPFS_CLUSTER_PATH')

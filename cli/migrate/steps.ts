@@ -69,8 +69,7 @@ async function closeOldCluster(migration: Migration, old: Service): Promise<void
   try {
     if (!isResumed) {
       noteWrapped('- Wait until all machines have the same pins')
-      // Raft has applied every change once a marker is applied, so lists that differ then never become equal.
-      const isImporter = await agreement.agree({ mayDiffer: !journal.state.isBack && (keepsAll || journal.state.hasRaft) })
+      const isImporter = await agreement.agree({ keepsAll })
       await journal.save({ step: 'agreed', isImporter })
     }
     await agreement.leave()
@@ -118,7 +117,7 @@ async function fillFlotilla({ journal, config, signal }: Migration): Promise<voi
   const imported = agreement.marker('imported')
   if (!journal.has('imported')) {
     await markers.until(async () => {
-      if (!agreement.isCoordinator) return (await markers.has(imported)) ? undefined : `the import on ${peers[0]?.name || peers[0]?.id}`
+      if (!agreement.isCoordinator) return (await markers.has(imported)) ? undefined : 'the import on another machine'
       const silent = (await Array.fromAsync(client.peers(markers.call))).filter(({ error }) => error !== '')
       return silent.map(({ id }) => peers.find(peer => peer.id === id)?.name || id).join(', ') || undefined
     })
@@ -132,7 +131,7 @@ async function fillFlotilla({ journal, config, signal }: Migration): Promise<voi
   await agreement.confirm(imported, { isLast: false })
   const own = agreement.marker('confirmed', self)
   await markers.remove(own)
-  await markers.until(async () => void (await Array.fromAsync(client.emptyTrash({ cids: [own, imported], ...markers.call }))))
+  await markers.read(() => Array.fromAsync(client.emptyTrash({ cids: [own, imported], ...markers.call })))
   await journal.save({ step: 'confirmed' })
 }
 

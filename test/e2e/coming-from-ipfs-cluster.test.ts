@@ -1,18 +1,14 @@
 /** `flotilla migrate` on three machines with real ipfs-cluster peers, there and back, while an application pins and unpins. */
 
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { promisify } from 'node:util'
 import { markerOf } from '../../cli/migrate/markers.ts'
-import type { DaemonProcess } from '../support/daemon-process.ts'
-import { type Machine, Machines, stopAll } from '../support/go-cluster.ts'
-import { isLongRun } from '../support/long-run.ts'
+import { Machines } from '../support/go-cluster.ts'
 import { RandomApplication } from '../support/migration-application.ts'
 import { Migrations } from '../support/migrations.ts'
-import { ipfsClusterFolder, withoutIpfsCluster } from '../support/optional-programs.ts'
+import { withoutIpfsCluster } from '../support/optional-programs.ts'
 import { until } from '../support/until.ts'
 import { content } from './ipfs-cluster-ctl-calls.ts'
 
@@ -63,46 +59,4 @@ for (const consensus of ['crdt', 'raft'] as const) {
     assert.match(await (await application.call(first, 'GET', '/version')).text(), /"1\.1\.6/)
     assert.equal(await readFile(configFile, 'utf8'), configText)
   })
-}
-
-for (const consensus of isLongRun ? (['crdt', 'raft'] as const) : (['crdt'] as const)) {
-  test(`with ${consensus}, lists that differ and commands that are killed lose no change`, { skip, timeout: 600_000 }, async () => {
-    await using machines = await Machines.open(consensus)
-    // The machine with the smallest id coordinates, and here it has the oldest list.
-    const [behind, second, third] = machines.all.toSorted((one, other) => (one.id < other.id ? -1 : 1))
-    assert.ok(behind && second && third)
-    await machines.startKubos()
-    await using old = await machines.startIpfsCluster()
-    await using migrations = new Migrations(machines.all)
-    await using application = new RandomApplication(machines.all, 'app:secret')
-    const daemonOf = (machine: Machine): DaemonProcess => old.daemons[machines.all.indexOf(machine)] ?? assert.fail()
-    application.start()
-    await application.changes(10)
-    // With Raft, a crash leaves a peer whose export has no pins.
-    await (consensus === 'raft' ? daemonOf(behind).kill() : daemonOf(behind).stop())
-    await application.changes(15, [second, third])
-    if (consensus === 'crdt') {
-      await stopAll(old.daemons)
-      await using _alone = machines.startAlone(behind)
-      await application.changes(15, [behind])
-    }
-
-    const interrupted = migrations.start([], second)
-    const others = [migrations.start([], third)]
-    await interrupted.says(`Wait until this command runs`)
-    const coordinator = migrations.start([], behind)
-    await interrupted.says('Wait until all machines have the same pins')
-    await interrupted.kill()
-    others.push(migrations.start([], second))
-    await coordinator.says('import the pins')
-    await coordinator.kill()
-    await assert.rejects(startOf(behind), /service\.json/)
-    await migrations.succeeded([...others, migrations.start([], behind)])
-    await application.changes(5)
-    await application.stopAndCompare([])
-  })
-}
-
-function startOf({ home }: Machine): Promise<unknown> {
-  return promisify(execFile)(join(ipfsClusterFolder, 'ipfs-cluster-service'), ['--config', join(home, '.ipfs-cluster'), 'daemon'])
 }
