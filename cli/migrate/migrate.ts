@@ -1,7 +1,6 @@
 /** `flotilla migrate`: replaces ipfs-cluster by flotilla on this machine, or the reverse, together with the same command on the others. */
 import { mkdir } from 'node:fs/promises'
 import { ClusterError, invalid, messageOf, refused } from '../../src/errors.ts'
-import { counted } from '../../src/text/counted.ts'
 import { command } from '../command.ts'
 import { whyIgnored } from '../config/parse.ts'
 import { canAsk, confirm, yesOption } from '../confirm.ts'
@@ -69,9 +68,9 @@ export const migrateCommand = command({
       const cause = stop.signal.aborted ? stop.signal.reason : error
       throw new ClusterError({ code: 'refused' }, `${messageOf(cause)}; ${advice}`, { cause })
     })
-    if (json) return printJson({ ...report, pins: journal.state.list?.pins ?? 0 })
+    if (json) return printJson(report)
     printLine(outcomeOf(journal))
-    if (to.unit === null) noteWrapped(`It runs in the background, and does not start with this machine.`)
+    if (to.unit === null) noteWrapped('It runs in the background, and does not start with this machine.')
     if (!isBack) noteLine('"flotilla health" says if Kubo needs a restart.')
   }
 })
@@ -128,5 +127,5 @@ function describe(journal: Journal, peers: readonly Participant[], notes: readon
 
 function outcomeOf(journal: Journal): string {
   const [from, to] = servicesOf(journal)
-  return `${to.name} has replaced ${from.name} on this machine, with ${counted(journal.state.list?.pins ?? 0, 'pin')}.`
+  return `${to.name} has replaced ${from.name} on this machine.`
 }

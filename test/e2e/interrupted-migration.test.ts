@@ -37,18 +37,18 @@ for (const consensus of ['crdt', 'raft'] as const) {
       await application.changes(15, [behind])
     }
 
-    const interrupted = migrations.start([], second)
-    const others = [migrations.start([], third)]
+    const interrupted = migrations.start(['--yes'], second)
+    const others = [migrations.start(['--yes'], third)]
     await interrupted.says(`Wait until this command runs`)
-    const coordinator = migrations.start([], behind)
+    const coordinator = migrations.start(['--yes'], behind)
     await interrupted.says('Wait until all machines have the same pins')
     await interrupted.kill()
-    others.push(migrations.start([], second))
+    others.push(migrations.start(['--yes'], second))
     await coordinator.says('import the pins')
     await coordinator.kill()
     if (consensus === 'raft') assert.match(coordinator.output, /The list of this peer differs/)
     await assert.rejects(startOf(behind), /service\.json/)
-    await migrations.succeeded([...others, migrations.start([], behind)])
+    await migrations.succeeded([...others, migrations.start(['--yes'], behind)])
     await application.changes(5)
     await application.stopAndCompare([])
   })

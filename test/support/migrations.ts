@@ -22,7 +22,7 @@ export class Migrations implements AsyncDisposable {
   start(words: readonly string[], { home }: Machine): DaemonProcess {
     const folders = { HOME: home, FLOTILLA_PATH: join(home, '.flotilla'), IPFS_CLUSTER_PATH: join(home, '.ipfs-cluster') }
     const env = { ...folders, PATH: [ipfsClusterFolder, process.env.PATH].join(delimiter) }
-    const command = new DaemonProcess([process.execPath, bin, 'migrate', '--yes', ...words], { env })
+    const command = new DaemonProcess([process.execPath, bin, 'migrate', ...words], { env })
     this.#commands.push(command)
     return command
   }
@@ -37,7 +37,6 @@ export class Migrations implements AsyncDisposable {
     const failures = commands.map(async command => assert.equal(await command.ended(), 0, command.output))
     const ended = until('the commands end', () => commands.every(({ isRunning }) => !isRunning), 150_000)
     await Promise.all([...failures, ended.catch(() => assert.fail(outputs()))])
-    if (process.env.SHOW) console.log(outputs())
     return commands[0]?.output ?? ''
   }
 
