@@ -1,5 +1,6 @@
 /** Reads CSV files with the columns cid, name and type, as spreadsheets export them: separated by commas, semicolons or tabs. */
 import { CsvError, parse } from 'csv-parse/sync'
+import { tryParse } from '../errors.ts'
 import { shorten, tryCid } from '../text/codec.ts'
 import { mayHaveCid } from '../text/typed-cid.ts'
 
@@ -49,7 +50,7 @@ export class PinTable {
   /** @returns `undefined` if the line is not the header of a table */
   static under(head: string, options: TableOptions): PinTable | undefined {
     if (!/(^|[,;\t"])\s*cid\s*($|[,;\t"])/i.test(head)) return undefined
-    return new PinTable(head, /[,;\t]/.exec(head)?.[0] ?? ',', options)
+    return new PinTable(head, separatorOf(head), options)
   }
 
   /** Whether the next line continues a row. */
@@ -108,6 +109,18 @@ export class PinTable {
       throw new Error('behind a name in quotes stands more than a separator: write a quote in it as ""', { cause: error })
     }
   }
+}
+
+/**
+ * The separator that makes `cid` a column of its own, because a heading may contain the others, as in `Size, MB;cid`.
+ * If several do, tabs and semicolons are the less likely to be a part of a heading.
+ */
+function separatorOf(head: string): string {
+  const hasCidColumn = (delimiter: string): boolean => {
+    const [cells = []] = tryParse(() => parse(head, { delimiter, trim: true, relax_quotes: true })) ?? []
+    return cells.length > 1 && cells.some(cell => cell.trim().toLowerCase() === 'cid')
+  }
+  return ['\t', ';', ','].find(hasCidColumn) ?? /[,;\t]/.exec(head)?.[0] ?? ','
 }
 
 /** A longer row than this has a quote that is never closed. */

@@ -329,6 +329,19 @@ test('JSON of pins is a list only if it has nothing but CIDs, and each pin knows
   )
 })
 
+test('the separator of a table is found although a heading has another one', async () => {
+  for (const table of [
+    `Size, MB;cid;name\n1,5;${a};n, m`,
+    `"Size, MB";cid;name\n1,5;${a};n, m`,
+    `Size, MB; or GB\tname\tcid\n1,5\tn, m\t${a}`,
+    `Size; MB,cid,name\n1;5,${a},"n, m"`,
+    `sep=;\nSize, MB;name;CID\n1,5;n, m;${a}`
+  ]) {
+    const { pins } = await read(table)
+    assert.deepEqual([pins.length, pins[0]?.cid, pins[0]?.name], [1, a, 'n, m'], table)
+  }
+})
+
 test('a title and empty rows above the header of a table are skipped with a note, unless they may have a CID', async () => {
   const table = `cid;name\r\n${a};n\r\n`
   for (const [above, headerLine] of [
