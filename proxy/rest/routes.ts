@@ -44,6 +44,9 @@ export const routes: readonly RestRoute[] = [
 /** Including the routes that are registered elsewhere. */
 export const described: readonly RouteDescription[] = [...routes, uploadRoute, tokenRoute]
 
+/** Applications have always sent bodies to these calls of ipfs-cluster, which ignores them. None removes anything. */
+const ignoringBodies = [':cid', 'ipfs/*', 'ipns/*', 'ipld/*', ':cid/recover', 'recover'].map(path => `POST /pins/${path}`)
+
 /** The header `Allow` has this order, also if some routes of a path are declared and others are written by hand. */
 const methodOrder: readonly Method[] = ['GET', 'POST', 'DELETE']
 
@@ -63,7 +66,7 @@ export function addRoutes(
       // The answer of a health check must not depend on what a balancer appends to it.
       else if (right !== null) refuseNearMisses(schema, call.query)
       if (!isStrict && method !== 'GET' && !path.endsWith('/trial')) refuseDryRun(schema, call.query)
-      if (schema !== undefined) refuseOptionsInBody(reply.request.body, schema, call.query)
+      if (schema !== undefined && !ignoringBodies.includes(`${method} ${path}`)) refuseOptionsInBody(reply.request.body, schema, call.query)
       const options = schema ? readOptions(schema, call.query) : {}
       const document = await answer(
         {

@@ -88,6 +88,14 @@ test('other unknown names, empty lists and the options of other clients pass', a
   })
 })
 
+test('a pin and a recovery ignore their body, as in ipfs-cluster', async () => {
+  await using world = await open()
+  const body = { name: 'other', replication_factor_min: 1, metadata: { a: '1' }, local: true }
+  for (const path of [cid, `ipfs/${cid}`, `${cid}/recover`, 'recover'])
+    for (const sent of [body, 'name=other&local=true']) assert.ok((await world.call(`POST /pins/${path}`, sent)).status < 300, path)
+  assert.notEqual((await world.cluster.allocation(cid)).name, 'other')
+})
+
 test('no route takes a general parameter for a near miss of its own', () => {
   for (const { query } of described) refuseNearMisses(query && schemaOf(query), { form: 'list', consistency: 'local', local: 'true' })
 })
