@@ -99,8 +99,7 @@ describe('the package', () => {
     )
     const compilerOptions = {
       module: 'nodenext',
-      target: 'es2024',
-      lib: ['es2024', 'esnext.disposable', 'dom'],
+      target: 'es2020',
       strict: true,
       noEmit: true
     }

@@ -7,6 +7,7 @@
 
 import type { OfOwner, ReadOptions, UnconfirmedOptions } from '../api/call-options.ts'
 import type { ClusterApi } from '../api/cluster-api.ts'
+import { type CopyLevel, followOptionsOf } from '../api/copy-levels.ts'
 import type { PinCall, RequestCall, StatusesOptions, UnpinCall } from '../api/core.ts'
 import { type CallerRights, type CustomerRemoval, callerJson, customerRemovalJson } from '../api/customers.ts'
 import { type Change, type FeedOptions, type FeedPage, pagesFromJson, writeFeedOptions } from '../api/feed.ts'
@@ -47,7 +48,7 @@ import type { Abortable } from '../runtime/lifetime.ts'
 import { Secret } from '../secret.ts'
 import { refusePasswords } from '../sites/passwords.ts'
 import { utf8Bytes } from '../text/bytes.ts'
-import { isPath } from '../text/codec.ts'
+import { isPath, parseCid } from '../text/codec.ts'
 import { formatTime } from '../text/time.ts'
 import type {
   ChangeOutcome,
@@ -61,6 +62,7 @@ import type {
   Pin,
   PinFilter,
   PinOptions,
+  PinProgress,
   PinQuery,
   PinStatus,
   PinsPage,
@@ -71,6 +73,7 @@ import { blockStreamType, decodeBlocks, encodeBlocks } from './block-stream.ts'
 import type { Call, HttpCalls } from './calls.ts'
 import { bytesOfJson, DeclaredClient, isDone } from './declared-client.ts'
 import { type Deployed, type DeployOptions, deploy } from './deploy.ts'
+import { blobOf, type CidInput, type Content, type ContentStream, formOf, isContent, isStream, unnamed, withCidText } from './inputs.ts'
 import { type FeedNews, resumingFeed } from './resuming-feed.ts'
 import { isLeftOut } from './site-files.ts'
 import type { UploadProgress } from './transport.ts'
@@ -86,6 +89,23 @@ type Owner = Pick<OfOwner, 'owner'>
 export interface FileToAdd {
   readonly path: string
   readonly content: Blob
+}
+
+/** As {@link FileToAdd}, with content in any form but a stream. */
+export interface NamedContent {
+  readonly path: string
+  readonly content: Content
+}
+
+/** The pinned file or folder of an upload. */
+export interface Uploaded extends AddedFile {
+  readonly cid: Cid
+}
+
+export interface WaitOptions extends Abortable {
+  /** The pin's minimum of copies, also those of every holder that is available, or those of all holders. Default: as {@link ClientCalls.follow}. */
+  readonly until?: CopyLevel | undefined
+  readonly onProgress?: ((progress: PinProgress) => void) | undefined
 }
 
 export interface UploadOptions extends AddOptions, Abortable {
@@ -133,7 +153,8 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
   }
 
   /** With `request`, it changes that request, which keeps the options that are not given; `expireAt: null` removes its expiry. */
-  override async pin(target: Cid | IpfsPath, { signal, ...options }: PinOptions & RequestChoice & Abortable = {}): Promise<Pin> {
+  override async pin(input: CidInput, { signal, ...options }: PinOptions & RequestChoice & Abortable = {}): Promise<Pin> {
+    const target = withCidText(input)
     // Callers that use this class as a `ClusterApi` may pass all options of a `PinCall`.
     const { request, version, existing }: PinCall = options
     refuseLocal(options, [
@@ -157,7 +178,8 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     return this.#calls.document(requestsPath(target, request), call, pinJson)
   }
 
-  override async unpin(target: Cid | IpfsPath, options: RequestChoice & Owner & Pick<UnpinCall, 'isAll'> & Abortable = {}): Promise<Pin> {
+  override async unpin(input: CidInput, options: RequestChoice & Owner & Pick<UnpinCall, 'isAll'> & Abortable = {}): Promise<Pin> {
+    const target = withCidText(input)
     refuseLocal(options, ['isRollback'])
     const { request, owner, isAll, version, signal } = options
     const query = queryOf({ version, all: isAll || undefined, owner: owner === undefined ? undefined : checkedName(owner, 'owner') })
@@ -177,15 +199,15 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     yield* this.#calls.send(path, bytesOfChanges(changes), { headers, isLong: true, signal }, outcomeJson)
   }
 
-  override async requests(cid: Cid, options: ReadOptions = {}): Promise<readonly OwnedRequest[]> {
+  override async requests(cid: CidInput, options: ReadOptions = {}): Promise<readonly OwnedRequest[]> {
     refuseLocal(options)
-    return super.requests(cid, options)
+    return super.requests(withCidText(cid), options)
   }
 
   /** The requests for those of `cids` that are pinned. Much faster than {@link requests} for each. */
-  async *requestsFor(cids: readonly Cid[], { consistency, signal }: ReadOptions = {}): AsyncIterable<OwnedRequest> {
+  async *requestsFor(cids: readonly CidInput[], { consistency, signal }: ReadOptions = {}): AsyncIterable<OwnedRequest> {
     for (let at = 0; at < cids.length; at += cidsMax) {
-      const query = queryOf({ cids: cids.slice(at, at + cidsMax), consistency })
+      const query = queryOf({ cids: cids.slice(at, at + cidsMax).map(String), consistency })
       yield* this.#calls.lines('/requests', { query, signal }, requestJson)
     }
   }
@@ -322,7 +344,13 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     throw invalid('requests are listed by the pinning service API: ask its port')
   }
 
-  override async *statuses({ filter, cids, local, consistency, signal }: StatusesOptions = {}): AsyncIterable<PinStatus> {
+  override async *statuses({
+    filter,
+    cids,
+    local,
+    consistency,
+    signal
+  }: Omit<StatusesOptions, 'cids'> & { readonly cids?: readonly CidInput[] | undefined } = {}): AsyncIterable<PinStatus> {
     const common = { local, consistency }
     if (cids === undefined) {
       yield* this.#calls.lines('/pins', { query: queryOf({ ...common, filter }), signal }, pinStatusJson)
@@ -377,19 +405,50 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
   }
 
   /**
-   * Adds files as {@link add} does, and reports how much has been sent. Files of a folder that was chosen in a browser keep their paths.
+   * Adds content as {@link add} does, and reports how much has been sent, unless it is a stream.
+   * Files of a folder that was chosen in a browser keep their paths.
    *
-   * @returns all files and folders; the pinned ones come last
+   * @returns for a list, all files and folders, of which the pinned ones come last; otherwise the pinned item
    */
-  async upload(files: Iterable<File | FileToAdd>, { onProgress, signal, ...options }: UploadOptions = {}): Promise<readonly AddedFile[]> {
+  upload(content: Content | ContentStream, options?: UploadOptions): Promise<Uploaded>
+  upload(files: Iterable<File | NamedContent>, options?: UploadOptions): Promise<readonly AddedFile[]>
+  async upload(
+    given: Content | ContentStream | Iterable<File | NamedContent>,
+    options: UploadOptions = {}
+  ): Promise<Uploaded | readonly AddedFile[]> {
+    if (isContent(given)) {
+      const path = given instanceof File ? given.name : unnamed
+      return rootOf(await this.#uploadFiles([{ path, content: given }], options))
+    }
+    if (!isStream(given)) return this.#uploadFiles(given, options)
+    const { onProgress: _, ...rest } = options
+    // Pages without HTTPS have no `randomUUID`.
+    const boundary = crypto.getRandomValues(new Uint32Array(4)).join('-')
+    return rootOf(await Array.fromAsync(this.add(formOf(given, boundary), { ...rest, type: `multipart/form-data; boundary=${boundary}` })))
+  }
+
+  async #uploadFiles(
+    files: Iterable<File | NamedContent>,
+    { onProgress, signal, ...options }: UploadOptions
+  ): Promise<readonly AddedFile[]> {
+    if (typeof files?.[Symbol.iterator] !== 'function') throw invalid('an upload is a string, bytes, a Blob, a stream or a list of files')
     const form = new FormData()
     for (const file of files) {
       const { path, content } = 'content' in file ? file : { path: relativePathOf(file), content: file }
       // Kubo decodes the names.
-      form.append('file', content, encodeURIComponent(path))
+      form.append('file', blobOf(content), encodeURIComponent(path))
     }
     const call = { query: writeAddOptions(options), isLast: isRoot(options), signal }
     return Array.fromAsync(this.#calls.upload(form, { path: '/add', call, onProgress }, addedFileJson))
+  }
+
+  /** Waits until a pin has its copies. @returns the last progress @throws ClusterError as {@link follow} */
+  async waitForCopies(cid: CidInput, { until, onProgress, signal }: WaitOptions = {}): Promise<PinProgress> {
+    for await (const progress of this.follow(cid, { ...(until && followOptionsOf(until)), signal })) {
+      onProgress?.(progress)
+      if (progress.done) return progress
+    }
+    throw new ClusterError({ code: 'peer_unreachable', peer: null }, `the wait for ${cid} ended before it had its copies`)
   }
 
   /** Names for {@link metrics}. */
@@ -428,7 +487,7 @@ function refuseLocal(options: object, names: readonly string[] = []): void {
 
 function requestsPath(target: Cid | IpfsPath, request?: string): string {
   if (isPath(target)) throw invalid('a request or an owner needs the CID of the pin, not a path')
-  return `/pins/${target}/requests${request === undefined ? '' : `/${encodeURIComponent(checkedName(request, 'request'))}`}`
+  return `/pins${pathOf(target)}/requests${request === undefined ? '' : `/${encodeURIComponent(checkedName(request, 'request'))}`}`
 }
 
 /** A browser or a proxy resolves dots in a path, and the call would reach the route for all requests. */
@@ -439,12 +498,16 @@ function checkedName(name: string, option: string): string {
 
 /** `/<cid>`, or the path with every segment escaped. */
 function pathOf(target: Cid | IpfsPath): string {
-  return isPath(target) ? target.split('/').map(encodeURIComponent).join('/') : `/${target}`
+  return isPath(target) ? target.split('/').map(encodeURIComponent).join('/') : `/${parseCid(target)}`
 }
 
 /** ipfs-cluster sends trailers only if an upload has failed, and then no root. */
 function isRoot({ isWrapped }: AddOptions): (file: AddedFile) => boolean {
   return ({ name, cid }) => cid !== null && (isWrapped ? name === '' : !name.includes('/'))
+}
+
+function rootOf(added: readonly AddedFile[]): Uploaded {
+  return added.findLast(({ cid }) => cid !== null) as Uploaded // An answer without a root is refused as incomplete.
 }
 
 function relativePathOf(file: File): string {

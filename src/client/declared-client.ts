@@ -5,8 +5,30 @@ import { queryOf } from '../api/json/options.ts'
 import type { Param } from '../api/params.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import { utf8Bytes } from '../text/bytes.ts'
+import { parseCid } from '../text/codec.ts'
 import type { Cid } from '../types.ts'
 import type { Call, HttpCalls } from './calls.ts'
+import { type CidInput, withCidText } from './inputs.ts'
+
+type Rest<Name extends keyof ClusterApi> = Parameters<ClusterApi[Name]> extends [unknown, ...infer Others] ? Others : never
+type Result<Name extends keyof ClusterApi> = ReturnType<ClusterApi[Name]>
+
+/** The regular calls that take a CID take it in any form. */
+interface DeclaredApi extends ClusterApi {
+  allocation(cid: CidInput, ...rest: Rest<'allocation'>): Result<'allocation'>
+  cancel(cid: CidInput, ...rest: Rest<'cancel'>): Result<'cancel'>
+  deny(cid: CidInput, ...rest: Rest<'deny'>): Result<'deny'>
+  explain(cid: CidInput, ...rest: Rest<'explain'>): Result<'explain'>
+  follow(cid: CidInput, ...rest: Rest<'follow'>): Result<'follow'>
+  outsideCopies(cid: CidInput, ...rest: Rest<'outsideCopies'>): Result<'outsideCopies'>
+  previewDeny(cid: CidInput, ...rest: Rest<'previewDeny'>): Result<'previewDeny'>
+  recover(cid: CidInput, ...rest: Rest<'recover'>): Result<'recover'>
+  removeDenyRule(cid: CidInput, ...rest: Rest<'removeDenyRule'>): Result<'removeDenyRule'>
+  status(cid: CidInput, ...rest: Rest<'status'>): Result<'status'>
+  findBlocks(cids: readonly CidInput[], ...rest: Rest<'findBlocks'>): Result<'findBlocks'>
+  pinSizes(cids: readonly CidInput[], ...rest: Rest<'pinSizes'>): Result<'pinSizes'>
+  setName(name: string, target: CidInput, options?: Parameters<ClusterApi['setName']>[2]): Result<'setName'>
+}
 
 class GeneratedMethods {
   readonly #calls: HttpCalls
@@ -18,7 +40,8 @@ class GeneratedMethods {
   static {
     for (const [name, declared] of Object.entries(declarations)) {
       if (declared.route === null) continue
-      const value = function (this: GeneratedMethods, ...given: readonly unknown[]): unknown {
+      const value = function (this: GeneratedMethods, ...inputs: readonly unknown[]): unknown {
+        const given = inputs.map(withCidText)
         if (declared.yields === undefined) return resultOf(this.#calls, declared, given)
         const { path, call } = requestOf(declared, given)
         return this.#calls.lines(path, call, declared.yields)
@@ -33,7 +56,7 @@ class GeneratedMethods {
  * `ClientCalls` extends this class by the irregular calls, and a test checks that none is missing. The type is not a `Pick` of the regular
  * calls, because that would turn methods into properties, which a subclass cannot override by methods.
  */
-export const DeclaredClient = GeneratedMethods as unknown as new (calls: HttpCalls) => ClusterApi
+export const DeclaredClient = GeneratedMethods as unknown as new (calls: HttpCalls) => DeclaredApi
 
 async function resultOf(calls: HttpCalls, declared: Regular, given: readonly unknown[]): Promise<unknown> {
   const { path, call } = requestOf(declared, given)
@@ -76,7 +99,8 @@ function requestOf(declared: Regular, given: readonly unknown[]): { readonly pat
 function write(draft: Draft, param: Param<unknown>, value: unknown): void {
   switch (param.in) {
     case 'path':
-      draft.path = draft.path.replace(`:${param.name}`, encodeURIComponent(`${value}`))
+      // A text such as "recover" in place of a CID would reach another route.
+      draft.path = draft.path.replace(`:${param.name}`, encodeURIComponent(param.name === 'cid' ? parseCid(`${value}`) : `${value}`))
       return
     case 'query': {
       const written = value !== undefined && param.write ? param.write(value) : value

@@ -52,7 +52,8 @@ import {
   textMap,
   texts,
   timeOrNever,
-  timeOrZero
+  timeOrZero,
+  withJsonForm
 } from './values.ts'
 
 export const pinTypes = ['pin', 'meta-pin', 'clusterdag-pin', 'shard-pin'] as const satisfies readonly PinType[]
@@ -159,7 +160,7 @@ component(peerStatusJson, 'Copy', 'The status of a pin on one peer.', {
 export const copiesJson = converted(record(peerStatusJson), {
   read(byId): PinStatus['peers'] {
     const copies = Object.entries(byId).map(([id, copy]) => [parsePeerId(id), copy] as const)
-    return new Map(copies.sort(([a], [b]) => (a < b ? -1 : 1)))
+    return withJsonForm(new Map(copies.sort(([a], [b]) => (a < b ? -1 : 1))), Object.fromEntries)
   },
   write: copies => Object.fromEntries(copies)
 })

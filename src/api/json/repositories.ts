@@ -2,19 +2,29 @@
 import type { Collected, RepositorySize } from '../../types.ts'
 import { component } from '../descriptions.ts'
 import { type Described, field, object } from './fields.ts'
-import { cid, nullable, parsed, peerId, text } from './values.ts'
+import { cid, nullable, parsed, peerId, text, withJsonForm } from './values.ts'
 
 /** Decimal text, because sizes can be as large as 2^64 - 1. */
 const size = parsed(BigInt, ({ z }) => z.string().regex(/^\d+$/))
 
 /** A line of `GET /ipfs/repositories`. */
-export const repositorySizeJson = object<RepositorySize>({
+const sizesJson = object<RepositorySize>({
   peer: field('peer', peerId),
   repoBytes: field('repo_bytes', size),
   maxBytes: field('max_bytes', size),
   objects: field('objects', size),
   error: field('error', text)
 })
+export const repositorySizeJson: typeof sizesJson = {
+  ...sizesJson,
+  read: (json, name) => withJsonForm(sizesJson.read(json, name), withSizesAsText)
+}
+
+/** `JSON.stringify` refuses a bigint. */
+function withSizesAsText({ repoBytes, maxBytes, objects, ...rest }: RepositorySize): object {
+  return { ...rest, repoBytes: `${repoBytes}`, maxBytes: `${maxBytes}`, objects: `${objects}` }
+}
+
 component(repositorySizeJson, 'RepositorySize', 'The size of a Kubo repository. Numbers are text, because they can be very large.', {
   max_bytes: '2^64 - 1 is no limit',
   objects: '0 if they were not counted',

@@ -210,3 +210,8 @@ function primitive<T>(empty: T, expected: string, schema: Described['schema']): 
 function isAbsent(json: unknown): boolean {
   return json == null || json === ''
 }
+
+/** Has `JSON.stringify` write `form(value)`, for a value that it would lose or refuse. Comparisons and copies do not see the method. */
+export function withJsonForm<T extends object>(value: T, form: (value: T) => unknown): T {
+  return Object.defineProperty(value, 'toJSON', { value: () => form(value) })
+}
