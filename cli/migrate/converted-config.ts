@@ -12,7 +12,7 @@ import { at, configFileOf, readText, withValuesOfFiles } from '../config/file.ts
 import { withJsonValue } from '../config/json-edit.ts'
 import { changesFromVariables, type ParsedConfig, parseConfig } from '../config/parse.ts'
 import { identityFileOf } from '../folder/peer-folder.ts'
-import type { Service } from './services.ts'
+import { giveToOwner, type Service } from './services.ts'
 
 export interface ConvertedConfig extends ParsedConfig {
   readonly text: string
@@ -90,5 +90,6 @@ export async function writeConverted(folder: string, { text, files }: ConvertedC
   for (const file of files) await copyFile(file, join(folder, basename(file)))
   if (!existsSync(identityFileOf(folder))) await writeIdentity(identityFileOf(folder), identity)
   await writeAtomically(configFileOf(folder), text)
+  for (const file of [identityFileOf(folder), configFileOf(folder), ...files]) await giveToOwner(join(folder, basename(file)))
   await syncFolder(folder)
 }

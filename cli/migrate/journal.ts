@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { cannotStart, tryParse } from '../../src/errors.ts'
 import { readIfExists, syncFolder, writeAtomically } from '../../src/runtime/files.ts'
 import type { Multiaddr, PeerId } from '../../src/types.ts'
+import { installedFolder } from '../folder/installed-folder.ts'
 import type { Service } from './services.ts'
 
 export interface Participant {
@@ -73,8 +74,9 @@ export class Journal {
   }
 }
 
+/** The journal names programs that root runs, so the user of the service must not be able to change it. */
 export function journalFolderOf(flotillaFolder: string): string {
-  return join(flotillaFolder, 'migration')
+  return flotillaFolder === installedFolder ? `${installedFolder}-migration` : join(flotillaFolder, 'migration')
 }
 
 export function nameOf({ id, name }: Participant): string {

@@ -51,8 +51,9 @@ export const migrateCommand = command({
     const participants = await participantsOf(plan, without, stop.signal)
     const notes = notesOf(plan)
     const report = { dry_run: dryRun, from: from.folder, to: to.folder, peers: participants.all.map(({ id }) => id), notes: [...notes] }
-    if (!json && !journal.has('done')) printLines(describe(journal, participants.all, notes))
-    if (dryRun) return json ? printJson(report) : printLine(journal.has('done') ? outcomeOf(journal) : 'Nothing was changed.')
+    if (journal.has('done')) return json ? printJson(report) : printLine(outcomeOf(journal))
+    if (!json) printLines(describe(journal, participants.all, notes))
+    if (dryRun) return json ? printJson(report) : printLine('Nothing was changed.')
     if (!yes && !journal.has('ready')) {
       if (!canAsk()) throw invalid('a script has to confirm this plan with --yes')
       await confirm(`Replace ${from.name} by ${to.name}?`)

@@ -2,7 +2,7 @@
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { open, readdir, readFile, readlink, stat } from 'node:fs/promises'
+import { lchown, open, readdir, readFile, readlink, stat } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cannotStart, messageOf } from '../../src/errors.ts'
@@ -87,6 +87,12 @@ export async function stopDaemon({ name, unit }: Pick<Service, 'name' | 'unit'>,
     line.show(`Waiting for ${name} (process ${pid}) to stop`)
     await sleep(20)
   }
+}
+
+/** A daemon runs as the owner of its folder, and so could not read a file that root has written there. */
+export async function giveToOwner(file: string): Promise<void> {
+  const { uid, gid } = await stat(dirname(file))
+  if (process.getuid?.() === 0) await lchown(file, uid, gid)
 }
 
 interface RunOptions {

@@ -3,7 +3,7 @@
  * From the stop of the old daemon to the start of the new one, no daemon on this machine acknowledges a change of an application.
  */
 import { createReadStream, existsSync } from 'node:fs'
-import { chown, mkdir, rename, stat } from 'node:fs/promises'
+import { mkdir, rename, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cannotStart } from '../../src/errors.ts'
@@ -21,7 +21,7 @@ import type { Journal } from './journal.ts'
 import { type Markers, markerOf } from './markers.ts'
 import type { Participants } from './participants.ts'
 import { formerConfig, type MigrationPlan } from './plan.ts'
-import { type Service, startProgram, stopDaemon } from './services.ts'
+import { giveToOwner, type Service, startProgram, stopDaemon } from './services.ts'
 
 export interface Migration extends MigrationPlan {
   readonly participants: Participants
@@ -158,7 +158,7 @@ async function startFlotilla({ journal, config, daemons, signal }: Migration): P
 /** The data is kept, but out of the way, because a peer that started with it would remove the pins that ipfs-cluster has made since. */
 async function retireFlotilla(journal: Journal): Promise<void> {
   const { folder } = journal.state.flotilla
-  const former = join(journal.folder, `flotilla-${(await stat(journal.pinsFile)).mtime.toISOString()}`)
+  const former = join(folder, `former-${(await stat(journal.pinsFile)).mtime.toISOString()}`)
   await mkdir(former, { recursive: true })
   for (const name of ['service.json', 'membership.json', 'invitation.json', 'data'])
     await renameIfExists(join(folder, name), join(former, name))
@@ -173,8 +173,7 @@ async function fillIpfsCluster(journal: Journal): Promise<void> {
   // With Raft, the import takes the members from this file.
   const peerstore = join(folder, 'peerstore')
   await writeAtomically(peerstore, peers.flatMap(({ id, addresses }) => (id === self ? [] : addresses.map(one => `${one}\n`))).join(''))
-  const { uid, gid } = await stat(folder)
-  if (process.getuid?.() === 0) await chown(peerstore, uid, gid)
+  await giveToOwner(peerstore)
   const options = { input: journal.pinsFile, log: join(journal.folder, 'ipfs-cluster.log') }
   for (let attempt = 1; ; attempt++) {
     const failure = await (await startProgram(ipfsCluster, ['state', 'import', '--force'], options)).ended
