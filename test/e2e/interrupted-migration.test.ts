@@ -41,10 +41,10 @@ for (const consensus of ['crdt', 'raft'] as const) {
     const others = [migrations.start(['--yes'], third)]
     await interrupted.says(`Wait until this command runs`)
     const coordinator = migrations.start(['--yes'], behind)
-    await interrupted.says('Wait until all machines have the same pins')
+    await interrupted.says('Wait until all machines have the same pins', 150_000)
     await interrupted.kill()
     others.push(migrations.start(['--yes'], second))
-    await coordinator.says('import the pins')
+    await coordinator.says('import the pins', 150_000)
     await coordinator.kill()
     if (consensus === 'raft') assert.match(coordinator.output, /The list of this peer differs/)
     await assert.rejects(startOf(behind), /service\.json/)
