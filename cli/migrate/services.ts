@@ -6,6 +6,7 @@ import { lchown, open, readdir, readFile, readlink, stat } from 'node:fs/promise
 import { basename, dirname } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cannotStart, messageOf } from '../../src/errors.ts'
+import { environment } from '../config/environment.ts'
 import { isAlive } from '../folder/lock.ts'
 import { thisMachine } from '../install/machine.ts'
 import { Progress } from '../output.ts'
@@ -115,7 +116,7 @@ export async function startProgram(service: Service, words: readonly string[], {
   await using output = await open(log, 'a', 0o600)
   await using source = input === undefined ? undefined : await open(input)
   const { size } = await output.stat()
-  const inherited = Object.entries(process.env).filter(([name]) => !/^(CLUSTER|FLOTILLA)_/.test(name))
+  const inherited = Object.entries(environment()).filter(([name]) => !/^(CLUSTER|FLOTILLA)_/.test(name))
   const folder = { [service.name === 'flotilla' ? 'FLOTILLA_PATH' : 'IPFS_CLUSTER_PATH']: service.folder }
   const env = { ...Object.fromEntries(inherited), MALLOC_ARENA_MAX: '2', ...service.variables, ...folder, ...variables }
   const stdio: StdioOptions = [source?.fd ?? 'ignore', output.fd, output.fd]

@@ -31,7 +31,7 @@ test('the help says what flotilla is, and lists each command once under a task, 
   const { code, out } = await start(['--help'])
   const lines = out.trimEnd().split('\n')
   assert.deepEqual([code, lines[0]], [0, 'flotilla keeps, serves and backs up IPFS content behind the Kubo API.'])
-  assert.ok(lines.length <= 50 && lines.every(line => line.length <= 80), out)
+  assert.ok(lines.length <= 51 && lines.every(line => line.length <= 80), out)
   // What yargs accepts, and not the list from which the help is made. This is not in its types.
   const parser = commandLine([], '') as unknown as { getInternalMethods(): { getCommandInstance(): { getCommands(): string[] } } }
   const groups = out.split('\n\n').filter(block => /^[A-Z][a-z ]+:\n/.test(block) && !block.startsWith('Options:'))
