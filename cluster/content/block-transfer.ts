@@ -4,6 +4,7 @@ import { blockCid, inlineBytes } from '../../src/blocks/cids.ts'
 import {
   aheadMax,
   type Block,
+  type FindBlocksOptions,
   type FoundBlock,
   type KuboOfPeer,
   type MissingBlock,
@@ -43,10 +44,9 @@ export interface BlockTransferParts {
 }
 
 /** For blocks that are to go into this peer's Kubo. */
-export interface ReadOrder {
+export interface ReadOrder extends Pick<ReadBlocksOptions, 'first'> {
   /** This peer's Kubo is not asked. */
   readonly onlyOthers?: boolean
-  readonly first?: PeerId | undefined
 }
 
 /** A block that is still wanted. */
@@ -109,7 +109,10 @@ export class BlockTransfer {
     }
   }
 
-  async *find(given: readonly Cid[], { peer, signal }: KuboOfPeer = {}): AsyncIterable<FoundBlock | MissingBlock> {
+  async *find(
+    given: readonly Cid[],
+    { peer, areLeaves = false, signal }: FindBlocksOptions = {}
+  ): AsyncIterable<FoundBlock | MissingBlock> {
     using _permit = this.#admit(given.length)
     const member = this.#member(peer)
     const cids: Cid[] = []
@@ -120,9 +123,14 @@ export class BlockTransfer {
       else cids.push(cid)
     }
     try {
-      for await (const item of this.#parts.kubos.ask(member.id, { action: 'find', cids, ahead: 0 }, { signal })) {
+      for await (const item of this.#parts.kubos.ask(
+        member.id,
+        { action: 'find', cids, ahead: 0, ...(areLeaves && { isSizeOnly: true }) },
+        { signal }
+      )) {
         if ('links' in item) yield item
         else if ('kind' in item) yield noteAt(member, item)
+        else if (areLeaves) yield { cid: item.cid, links: [] }
       }
     } catch (error) {
       throw named(error, member)

@@ -55,7 +55,8 @@ import {
   rolledBack,
   shareOf,
   unpinned,
-  unredactedShareOf
+  unredactedShareOf,
+  withDefaultName
 } from './request-edits.ts'
 import { PinSets } from './sets.ts'
 import { SharedEntries } from './shared-entries.ts'
@@ -134,7 +135,8 @@ export class Pins {
     this.#merged = new MergedUploads({ pinset: parts.pinset, entries: this.#entryParts.entries, locks: this.#locks })
   }
 
-  async pin(target: Cid | IpfsPath, options: PinCall = {}): Promise<AgreedPin> {
+  async pin(target: Cid | IpfsPath, call: PinCall = {}): Promise<AgreedPin> {
+    const options = withDefaultName(call, this.#parts.prefixOf)
     const cid = await this.#resolve(target, options)
     this.#parts.tracker.skipProvide(cid, options.isQuiet ?? false)
     return options.isUploaded ? pinUpload(this.#uploadParts, cid, options) : this.#pin(cid, options)

@@ -363,6 +363,13 @@ function newKey(): string {
   return randomBytes(8).toString('hex')
 }
 
+/** A file's name may begin with the prefix of a customer by chance, who could then see and remove its pin. Such a pin gets no name. */
+export function withDefaultName(call: PinCall, prefixOf: PrefixOf): PinCall {
+  const { name, defaultName, scope } = call
+  if (name || !defaultName || prefixOf(underPrefix(scope?.prefix ?? '', defaultName)) !== scope?.prefix) return call
+  return { ...call, name: defaultName }
+}
+
 /** The options of the request. @param old the request that it replaces */
 function asked(
   call: PinCall,

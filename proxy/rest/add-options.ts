@@ -7,8 +7,8 @@ import { addedFileJson } from '../../src/api/json/add.ts'
 import type { Query } from '../../src/api/json/options.ts'
 import { stagingKey } from '../../src/api/names.ts'
 import { invalid } from '../../src/errors.ts'
-import { parseBoolean } from '../../src/text/codec.ts'
-import type { PinOptions } from '../../src/types.ts'
+import { parseBoolean, parsePeerId } from '../../src/text/codec.ts'
+import type { PeerId, PinOptions } from '../../src/types.ts'
 import { count, option, parsed, text } from '../options/kinds.ts'
 import { lazy, type OutputOf } from '../options/lazy-schema.ts'
 import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
@@ -23,6 +23,11 @@ export interface AddOptions {
   readonly pin: (PinOptions & Pick<PinCall, 'staging'>) | null
   /** The body is a delta against this version of a name. */
   readonly base?: { readonly label: string; readonly number: number }
+  /** The member that is asked first for the blocks of another delta. */
+  readonly holder: PeerId | undefined
+  /** Kubo's own settings decide what the query leaves open. */
+  readonly usesImportSettings: boolean
+  readonly isNamedAfterFiles: boolean
   readonly isWrapped: boolean
   /** Sends a line for each file when it is stored, instead of one array at the end. */
   readonly isStream: boolean
@@ -47,6 +52,16 @@ const addOptions = lazy(() =>
     'raw-leaves': goBoolean().meta({ description: '`true`: stores file data in raw blocks', absent: '`true` for version 1' }),
     chunker: parsed(chunker).meta({ description: 'how files are cut into blocks', absent: '`size-262144`', examples: ['size-262144'] }),
     layout: enumeration('layout', ['balanced', 'trickle']).meta({ description: '`balanced` or `trickle`', absent: '`balanced`' }),
+    'import-settings': goBoolean().meta({
+      description: "`true`: Kubo's `Import` settings take the place of these five defaults, as for `ipfs add`",
+      isOurs: true
+    }),
+    'file-names': goBoolean().meta({ description: '`true`: without `name`, each pin is named after its file or folder', isOurs: true }),
+    'delta-peer': parsed(parsePeerId).meta({
+      description: 'for a delta: the id of the member that is asked first for its blocks, see `POST /add/leaves`',
+      absent: 'this peer',
+      isOurs: true
+    }),
     nocopy: goBoolean().meta({ description: '`true`: Kubo refers to the files instead of copying them' }),
     'no-pin': goBoolean().meta({ description: '`true`: store the content without a pin' }),
     progress: goBoolean().meta({ description: '`true`: also lines with the number of received bytes of each file' }),
@@ -116,13 +131,16 @@ export function readAddOptions(query: Query): AddOptions {
   const common = {
     pin: isPinned ? { ...pin, ...stagingOf(given) } : null,
     ...baseOf(given),
+    holder: given['delta-peer'],
+    usesImportSettings: given['import-settings'] ?? false,
+    isNamedAfterFiles: given['file-names'] ?? false,
     isWrapped,
     isStream: given['stream-channels'] ?? true,
     // A deploy waits when it sets the name.
     wait: given.staging === undefined ? given.wait : 'committed',
     showsCopies: given['copy-progress'] ?? false
   }
-  const unixfs = unixfsOptions(given)
+  const unixfs = common.usesImportSettings ? givenUnixfsOptions(given) : unixfsOptions(given)
   if (given.format === 'car') {
     if (isWrapped) throw invalid('cannot wrap a CAR file upload: leave out wrap-with-directory')
     return { ...common, command: 'dag/import', kubo: new URLSearchParams({ 'pin-roots': 'false', stats: 'true' }) }
@@ -167,6 +185,11 @@ function unixfsOptions(given: OutputOf<typeof addOptions>): Record<string, strin
     progress: String(given.progress ?? false),
     nocopy: String(isNotCopied)
   }
+}
+
+function givenUnixfsOptions(given: OutputOf<typeof addOptions>): Record<string, string> {
+  const isGiven = (name: string): boolean => (name === 'trickle' ? given.layout : (given as Record<string, unknown>)[name]) !== undefined
+  return Object.fromEntries(Object.entries(unixfsOptions(given)).filter(([name]) => name === 'progress' || isGiven(name)))
 }
 
 function chunker(text: string): string {

@@ -7,12 +7,14 @@ import type { CallerRights } from '../../src/api/customers.ts'
 import type { Described } from '../../src/api/json/fields.ts'
 import type { Right } from '../../src/api/rights.ts'
 import type { Method, RouteCall } from '../http/paths.ts'
+import type { Upstream } from '../kubo/http/upstream.ts'
 
 export interface RestCall<Query extends z.ZodObject = z.ZodObject> extends RouteCall {
   /** The cluster, as this caller may see and change it. */
   readonly api: ClusterApi
-  /** It is not restricted to the caller: see `BaseVersion`. */
-  readonly blocks: Pick<ClusterApi, 'readBlocks'>
+  /** It is not restricted to the caller: it is for the deltas of uploads. */
+  readonly blocks: Pick<ClusterApi, 'readBlocks' | 'findBlocks'>
+  readonly kubo: Pick<Upstream, 'json'>
   readonly canTakePins: (options: ReadinessOptions) => Promise<boolean>
   readonly caller: CallerRights & Pick<Caller, 'allowance'>
   /** The query, parsed by the route's `query` schema. Empty without a schema. */

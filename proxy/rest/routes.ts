@@ -17,6 +17,7 @@ import { bulkChangeRoutes } from './routes/bulk-changes.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
 import { feedRoutes } from './routes/feed.ts'
 import { healthRoutes } from './routes/health.ts'
+import { leafRoutes } from './routes/leaves.ts'
 import { nameRoutes } from './routes/names.ts'
 import { peerRoutes } from './routes/peers.ts'
 import { pinRoutes } from './routes/pins.ts'
@@ -36,6 +37,7 @@ export const routes: readonly RestRoute[] = [
   ...peerRoutes,
   ...stateRoutes,
   ...blockRoutes,
+  ...leafRoutes,
   ...tokenRoutes,
   ...declaredRoutes,
   descriptionRoute(() => described)
@@ -49,7 +51,7 @@ const methodOrder: readonly Method[] = ['GET', 'POST', 'DELETE']
 
 export function addRoutes(
   app: FastifyInstance,
-  { api, callers, canTakePins }: Pick<RestCall, 'api' | 'canTakePins'> & { callers: RequestCallers }
+  { api, kubo, callers, canTakePins }: Pick<RestCall, 'api' | 'kubo' | 'canTakePins'> & { callers: RequestCallers }
 ): void {
   const handlerOf =
     ({ method, path, right, query, answers, answerType, isStream, isStrict, answer }: RestRoute): Handler =>
@@ -70,6 +72,7 @@ export function addRoutes(
           ...call,
           api: caller?.api ?? api,
           blocks: api,
+          kubo,
           canTakePins,
           caller: { name, may, prefix, ...(allowance && { allowance }) },
           options

@@ -8,6 +8,7 @@ import { addDashboard, isPageFile, pagePaths } from '../dashboard/routes.ts'
 import { type ApiServerParts, type ApiServerSettings, openApiServer } from '../http/api-server.ts'
 import { restErrors, sendEmpty, sendError } from '../http/reply.ts'
 import type { OpenServer } from '../http/server.ts'
+import { Upstream } from '../kubo/http/upstream.ts'
 import { addUploads, type KuboSettings } from './add.ts'
 import { sendEnd, wantsEvents } from './feed-response.ts'
 import { cannotTakePins, readinessPath } from './routes/health.ts'
@@ -45,8 +46,9 @@ export function openRestServer(parts: RestParts, settings: RestSettings): Promis
   const members = new MemberPages({ api }, settings)
   return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
     addDashboard(app, { log, members })
-    addRoutes(app, { api, callers, canTakePins })
-    addUploads(app, { api, access, uploads, failover, log, callers }, settings.kubo)
+    const kubo = new Upstream(settings.kubo.node, settings.kubo.authorization)
+    addRoutes(app, { api, kubo, callers, canTakePins })
+    addUploads(app, { api, kubo, access, uploads, failover, log, callers }, settings.kubo)
   })
 }
 

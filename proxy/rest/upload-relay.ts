@@ -17,9 +17,9 @@ import { ClusterError, messageOf, refused } from '../../src/errors.ts'
 import { byteLinesOf } from '../../src/kubo/lines.ts'
 import { AbortScope, deadline, unlessAborted } from '../../src/runtime/lifetime.ts'
 import { formOf } from '../kubo/commands/arguments.ts'
-import { type Layout, layout, layoutOf, readImportSettings } from '../kubo/failover/import-settings.ts'
+import { layout, layoutOf, readImportSettings, withImportOptions } from '../kubo/failover/import-settings.ts'
 import { ImportedBlocks } from '../kubo/leases/imported-blocks.ts'
-import { readAddOptions } from './add-options.ts'
+import { type AddOptions, readAddOptions } from './add-options.ts'
 import { type Added, type UploadCall, type UploadParts, upload } from './upload.ts'
 
 export interface UploadRelayParts extends UploadParts {
@@ -40,7 +40,9 @@ const offerShape = z.object({
   type: z.string(),
   author: z.object({ name: z.string(), address: z.string() }),
   /** The options of a REST upload decide its CIDs, except for this. */
-  layout
+  layout,
+  /** All other settings that decide CIDs, if the upload leaves its options to them. */
+  settings: z.string().optional()
 })
 type Offer = z.infer<typeof offerShape>
 
@@ -106,11 +108,11 @@ export class UploadRelay implements AsyncDisposable {
     await Promise.all(this.#running)
   }
 
-  async #findMember({ type, caller, signal }: UploadCall, request: RelayedRequest): Promise<Accepted | undefined> {
+  async #findMember({ type, options, caller, signal }: UploadCall, request: RelayedRequest): Promise<Accepted | undefined> {
     const { failover, log } = this.#parts
-    const own = await this.#layout(deadline(offerMs, signal)).catch(() => undefined)
+    const own = await this.#importRules(options, deadline(offerMs, signal)).catch(() => undefined)
     if (own === undefined) return undefined
-    const offer: Offer = { ...request, type, author: caller.author, layout: own }
+    const offer: Offer = { ...request, type, author: caller.author, ...own }
     for (const member of failover.membersForUpload()) {
       try {
         const limit = deadline(offerMs, signal)
@@ -123,10 +125,14 @@ export class UploadRelay implements AsyncDisposable {
     return undefined
   }
 
-  /** `undefined` if Kubo does not reveal it. */
-  async #layout(signal: AbortSignal): Promise<Layout | undefined> {
+  /** `undefined` if Kubo does not reveal them. */
+  async #importRules(options: AddOptions, signal: AbortSignal): Promise<Pick<Offer, 'layout' | 'settings'> | undefined> {
     const settings = await readImportSettings(this.#parts.kubo, signal)
-    return settings === null ? undefined : layoutOf(settings)
+    if (settings === null) return undefined
+    return {
+      layout: layoutOf(settings),
+      settings: options.usesImportSettings ? withImportOptions('add', String(options.kubo), settings) : undefined
+    }
   }
 
   #track(served: Promise<void>): void {
@@ -156,16 +162,17 @@ export class UploadRelay implements AsyncDisposable {
   }
 
   /** @throws ClusterError if this peer does not accept the offer */
-  async #callOf({ query, token, type, author, layout: wanted }: Offer, signal: AbortSignal): Promise<Omit<UploadCall, 'body'>> {
+  async #callOf({ query, token, type, author, layout, settings }: Offer, signal: AbortSignal): Promise<Omit<UploadCall, 'body'>> {
     const { uploads, access } = this.#parts
     if (uploads.wouldWait()) throw refused('an upload would wait for its Kubo too')
     const refusal = uploads.refusal()
     if (refusal) throw refusal
-    if (!isDeepStrictEqual(await this.#layout(signal), wanted)) throw refused('its Kubo has other Import settings')
+    const options = readAddOptions(query)
+    if (!isDeepStrictEqual(await this.#importRules(options, signal), { layout, settings }))
+      throw refused('its Kubo has other Import settings')
     const caller = token === undefined ? access.user({ ...author, port: 'rest' }) : access.holder(token, author.address, 'rest')
     if (caller instanceof ClusterError) throw caller
     requireRight(caller, 'pin')
-    const options = readAddOptions(query)
     const limit = await caller.beginUpload?.({ isDeploy: options.pin?.staging !== undefined, signal })
     return { options, caller, type, signal, limit }
   }

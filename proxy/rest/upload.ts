@@ -94,10 +94,13 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
   const pins: AgreedPin[] = []
   const uploaded = { isUploaded: true, isComplete: options.command === 'add' }
   const uploadedPaths = new Map<Cid, string>()
+  /** The first names in a wrapping folder. If it has only one, the pin is named after that. */
+  const wrapped: string[] = []
   let keepsPins = false
   const storage = new KuboStorage(parts, call)
   try {
     for (let step = await storage.next(); step !== null; step = await storage.next()) {
+      if ('line' in step && step.line.cid && wrapped.length < 2 && !step.line.name.includes('/')) wrapped.push(step.line.name)
       if ('root' in step) roots.push(step.root)
       // A deploy needs only the root. nginx may stop sending the body once the response has begun.
       else if (options.pin?.staging) rememberPath(uploadedPaths, step.line)
@@ -105,12 +108,21 @@ export async function* upload(parts: UploadParts, call: UploadCall): AsyncGenera
     }
     if (roots.length === 0) throw invalid('the form has nothing to add: expected at least one file')
     const paths = roots.length === 1 && uploadedPaths.size > 0 && { uploadedPaths }
-    const run = ({ cid }: Root, turn: RootTurn): Promise<AgreedPin> => {
+    const run = ({ cid, name }: Root, turn: RootTurn): Promise<AgreedPin> => {
       turn.signal.throwIfAborted()
       storage.tap?.onRoot(cid)
       const staging = options.pin?.staging
+      const named = options.isNamedAfterFiles && { defaultName: wrapped.length === 1 ? wrapped[0] : name }
       // Not aborted when the client leaves: a pin can only be removed again if it is known whether it was agreed.
-      const pinning = parts.api.pin(cid, { ...options.pin, mode: 'recursive', ...uploaded, ...paths, turn, signal: parts.closing })
+      const pinning = parts.api.pin(cid, {
+        ...options.pin,
+        mode: 'recursive',
+        ...uploaded,
+        ...paths,
+        ...named,
+        turn,
+        signal: parts.closing
+      })
       turn.onDrop(() =>
         pinning.then(
           pin => takeBack(parts, pin, staging),

@@ -1,6 +1,6 @@
 /** The calls of the core: peers, pins and their copies. */
 
-import type { Block, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../blocks/types.ts'
+import type { Block, FindBlocksOptions, FoundBlock, KuboOfPeer, MissingBlock, ReadBlocksOptions, WantedBlock } from '../blocks/types.ts'
 import type { Requested, RequestFilter } from '../pin-requests.ts'
 import type { Abortable } from '../runtime/lifetime.ts'
 import type { Turn } from '../runtime/turn.ts'
@@ -259,7 +259,7 @@ export interface CoreApi {
    * @param cids at most 1,000
    * @throws ClusterError as {@link readBlocks}; `peer_unreachable`, `kubo_unreachable`, `timeout` if that member or its Kubo fails
    */
-  findBlocks(cids: readonly Cid[], options?: KuboOfPeer): AsyncIterable<FoundBlock | MissingBlock>
+  findBlocks(cids: readonly Cid[], options?: FindBlocksOptions): AsyncIterable<FoundBlock | MissingBlock>
 
   /**
    * Stores blocks in one member's Kubo, without a pin: a garbage collection may take them until they are pinned.
@@ -311,6 +311,8 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
    * fails, or when other peers hold the content. The answering peer becomes a holder, unless `userAllocations` are enough.
    */
   readonly isUploaded?: boolean | undefined
+  /** The name without `name`, unless it would give the request to another owner. Not available over HTTP. */
+  readonly defaultName?: string | undefined
   /** Kubo has stored that upload without decoding it, so the peer checks it first. Not available over HTTP. */
   readonly isUnchecked?: boolean | undefined
   /** Kubo has made every block of that upload itself, so none is to be waited for. Not available over HTTP. */

@@ -61,11 +61,18 @@ export interface ReadBlocksOptions extends Abortable {
   readonly isUnverified?: boolean | undefined
   /** The blocks go into the Kubo of the answering peer, so none comes from a private swarm that it is not in. Not available over HTTP. */
   readonly isForKubo?: boolean | undefined
+  /** The member that is asked first. Not available over HTTP. */
+  readonly first?: PeerId | undefined
 }
 
 export interface KuboOfPeer extends Abortable {
   /** The member whose Kubo is meant. Default: the answering peer. */
   readonly peer?: PeerId | undefined
+}
+
+export interface FindBlocksOptions extends KuboOfPeer {
+  /** The blocks have no links, so Kubo is asked only whether it has them. Not available over HTTP. */
+  readonly areLeaves?: boolean | undefined
 }
 
 export interface BlockSource {

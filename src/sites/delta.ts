@@ -1,11 +1,12 @@
 /**
- * A delta is the multipart form of a deploy, in which bytes that a version of the name has already are replaced by the CID of their block.
+ * A delta is the multipart form of an upload, in which bytes that the cluster has already are replaced by the CID of their block.
  * The peer restores the form, so Kubo, quotas and deny rules see a full upload. It is framed as a CAR is, and a section begins with its kind.
  */
 import { component } from '../api/descriptions.ts'
 import { field, object } from '../api/json/fields.ts'
-import { cid, list, text } from '../api/json/values.ts'
+import { choice, cid, count, list, text } from '../api/json/values.ts'
 import { blockCidOf } from '../blocks/cids.ts'
+import type { LeafFormat } from '../blocks/leaves.ts'
 import { framed, SectionReader } from '../blocks/sections.ts'
 import { invalid, isFault, tryParse } from '../errors.ts'
 import { cidBytes } from '../text/codec.ts'
@@ -16,7 +17,7 @@ export const deltaType = 'application/vnd.flotilla.delta'
 /** `POST /add` cuts files into blocks of this size by default. */
 export const fileBlockBytes = 262_144
 
-/** Bytes of the form, or the raw block that has them. */
+/** Bytes of the form, or the leaf of a file that has them. */
 export type DeltaPart = Uint8Array | Cid
 
 export interface VersionFile {
@@ -28,6 +29,15 @@ export const versionFileJson = object<VersionFile>({ path: field('path', text), 
 component(versionFileJson, 'VersionFile', 'A file of a version of a name.', {
   path: 'below the top of the site; empty if the version is a single file',
   blocks: 'the raw blocks of its content'
+})
+
+export const leafFormatJson = object<Omit<LeafFormat, 'hasMetadata'>>({
+  chunkBytes: field('chunk_bytes', count),
+  kind: field('kind', choice(['raw', 'balanced', 'trickle'], 'raw'))
+})
+component(leafFormatJson, 'LeafFormat', 'How Kubo cuts files into blocks.', {
+  chunk_bytes: 'bytes of a file in each block but the last',
+  kind: '`raw`: the bare bytes; otherwise a UnixFS node of that layout'
 })
 
 const kinds = { bytes: 0, block: 1 }

@@ -7,6 +7,7 @@ import { fastify } from 'fastify'
 import { Authentication } from '../../proxy/http/auth.ts'
 import { RequestCallers } from '../../proxy/http/callers.ts'
 import { TrustedCallers } from '../../proxy/http/trusted-callers.ts'
+import { Upstream } from '../../proxy/kubo/http/upstream.ts'
 import { addUploads } from '../../proxy/rest/add.ts'
 import { addRoutes } from '../../proxy/rest/routes.ts'
 import { openLog } from '../../src/runtime/log.ts'
@@ -47,10 +48,19 @@ test('the page has each route, and no other', async () => {
     isTokenRequired: false,
     trusted: new TrustedCallers([])
   })
-  addRoutes(app, { api, callers, canTakePins: api.canTakePins })
+  const kubo = new Upstream('/ip4/127.0.0.1/tcp/1', null)
+  addRoutes(app, { api, kubo, callers, canTakePins: api.canTakePins })
   addUploads(
     app,
-    { api, access: api.access, uploads: api.uploads, failover: api.failover, callers, log: openLog({ level: 'silent', name: 'test' }) },
+    {
+      api,
+      kubo,
+      access: api.access,
+      uploads: api.uploads,
+      failover: api.failover,
+      callers,
+      log: openLog({ level: 'silent', name: 'test' })
+    },
     { node: '/ip4/127.0.0.1/tcp/1', authorization: null, pinTimeoutMs: 120_000 }
   )
   await app.ready()

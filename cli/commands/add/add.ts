@@ -5,11 +5,12 @@ import { sideBySide } from '../../../src/runtime/root-window.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { pinnedButNotCopied } from '../../../src/text/stored-upload.ts'
 import type { Pin } from '../../../src/types.ts'
-import { clearProgress, noteLine, Progress, printJson, printLine, sizeOrDash } from '../../output.ts'
+import { clearProgress, noteLine, Progress, printJson, printLine } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from '../pin/options.ts'
 import { CopiesDisplay, waitForCopies, waitOption, warnIfNotAllocated } from '../pin/wait.ts'
-import { UploadForm } from './upload-form.ts'
+import { Upload } from './upload.ts'
+import { namesOf, UploadForm } from './upload-form.ts'
 
 /** Interval of the progress display. */
 const progressMs = 200
@@ -45,15 +46,19 @@ export const addCommand = peerCommand({
           alias: 'w',
           default: false,
           describe: 'Put everything into one folder, which keeps the names and is the only pin'
-        })
+        }),
+      'Name of the pin [default: that of the file or folder]'
     )
-      .option('cid-version', { choices: [0, 1] as const, describe: 'Version of the CIDs: 0 (Qm…, the default) or 1 (bafy…)' })
+      .option('cid-version', {
+        choices: [0, 1] as const,
+        describe: 'Version of the CIDs: 0 (Qm…) or 1 (bafy…) [default: as for "ipfs add"]'
+      })
       .option('wait', uploadWaitOption)
       .option('quieter', { type: 'boolean', alias: 'Q', default: false, describe: 'Print only the CID of the last pin' })
-      .example('$0 add -r --name site public', 'a folder as one pin')
+      .example('$0 add -r letters', 'a folder as one pin, named letters. After a change, the same command adds a new version')
       .example('$0 add -w a.txt b.txt', 'two files in a folder')
       .epilogue(
-        'It succeeds once the content survives the loss of any one machine. If it fails, nothing of it is pinned; if you stop it while it waits for copies, the pins stay. Symbolic links in folders are uploaded as links.'
+        'It sends only what the cluster lacks, so running it again continues an interrupted upload. It succeeds once the content survives the loss of any one machine. If it fails, nothing of it is pinned; if you stop it while it waits for copies, the pins stay. Symbolic links in folders are uploaded as links.'
       ),
   async handler(options, client) {
     const wanted = pinOptionsOf(options)
@@ -65,11 +70,16 @@ export const addCommand = peerCommand({
     const pinned: Pick<Pin, 'cid' | 'allocations'>[] = []
     using line = new Progress()
     using copies = new CopiesDisplay()
-    using timer = setInterval(() => line.show(progressOf(form)), progressMs)
-    const upload = { ...asked, isWrapped: wrapWithDirectory, cidVersion, showsCopies: process.stderr.isTTY }
-    for await (const file of client.add(form.bytes(), {
-      type: form.type,
-      ...upload,
+    const upload = new Upload(client, form, options)
+    using timer = setInterval(() => line.show(upload.progress), progressMs)
+    const names = (options.name === undefined ? namesOf(options.paths) : [options.name]).filter(name => name !== '')
+    for await (const file of upload.send(names, {
+      ...asked,
+      isWrapped: wrapWithDirectory,
+      cidVersion,
+      usesImportSettings: true,
+      isNamedAfterFiles: options.name === undefined,
+      showsCopies: process.stderr.isTTY,
       ...(options.wait === 'committed' && { wait: options.wait })
     })) {
       if (file.copies !== undefined) {
@@ -87,6 +97,7 @@ export const addCommand = peerCommand({
     clearProgress()
     // After the list of files, which would scroll it out of sight.
     if (form.hiddenLeftOut > 0) noteLine(`${counted(form.hiddenLeftOut, 'hidden name')} left out: --hidden adds them`)
+    if (!isQuiet && upload.knownBytes > 0) noteLine(upload.summary)
     for (const pin of pinned) warnIfNotAllocated(pin, asked)
     const waits = sideBySide({
       items: () => (wait ? pinned : []),
@@ -101,8 +112,3 @@ export const addCommand = peerCommand({
     if (options.quieter && !options.json) printLine(pinned.at(-1)?.cid)
   }
 })
-
-function progressOf({ sentBytes, totalBytes, isMeasured }: UploadForm): string {
-  if (!isMeasured) return `${sizeOrDash(sentBytes)} sent`
-  return sentBytes < totalBytes ? `${sizeOrDash(sentBytes)} of ${sizeOrDash(totalBytes)} sent` : 'everything is sent, and Kubo stores it'
-}

@@ -3,7 +3,7 @@
  * the disk at one moment.
  */
 import { isUtf8 } from 'node:buffer'
-import { closeSync, constants, fstatSync, openSync, readFileSync, type Stats } from 'node:fs'
+import { closeSync, constants, fstatSync, openSync, readFileSync, readSync, type Stats } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import { changedMeanwhile } from '../../../src/client/site-files.ts'
@@ -50,16 +50,29 @@ export function readWhole(file: LocalFile): Buffer {
   })
 }
 
-/** The content in pieces of {@link fileBlockBytes}. @throws as {@link readWhole} */
-export function piecesOf(file: LocalFile): AsyncIterable<Uint8Array> | Iterable<Uint8Array> {
-  return file.bytes <= fileBlockBytes ? [readWhole(file)] : streamed(file)
+/** The piece that has the byte at `offset`. It may be of a later version. @throws ClusterError `invalid` */
+export function readPiece({ source }: LocalFile, offset: number, pieceBytes: number): Buffer {
+  return reading(source, () => {
+    const descriptor = openSync(source, readFlags)
+    try {
+      const buffer = Buffer.allocUnsafe(pieceBytes)
+      return buffer.subarray(0, readSync(descriptor, buffer, { position: offset - (offset % pieceBytes) }))
+    } finally {
+      closeSync(descriptor)
+    }
+  })
 }
 
-async function* streamed(file: LocalFile): AsyncIterable<Uint8Array> {
+/** The content, in pieces of which only the last is shorter. @throws as {@link readWhole} */
+export function piecesOf(file: LocalFile, pieceBytes: number = fileBlockBytes): AsyncIterable<Uint8Array> | Iterable<Uint8Array> {
+  return file.bytes <= pieceBytes ? [readWhole(file)] : streamed(file, pieceBytes)
+}
+
+async function* streamed(file: LocalFile, pieceBytes: number): AsyncIterable<Uint8Array> {
   const onError = throwUnreadable(file.source)
   await using handle = await open(file.source, readFlags).catch(onError)
   for (;;) {
-    const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(fileBlockBytes)).catch(onError)
+    const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(pieceBytes)).catch(onError)
     reading(file.source, () => requireVersion(file, fstatSync(handle.fd)))
     if (bytesRead === 0) return
     yield buffer.subarray(0, bytesRead)

@@ -4,16 +4,14 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import type { Stats } from 'node:fs'
-import { lstat, readdir, readlink, stat } from 'node:fs/promises'
+import { lstatSync, readdirSync, readlinkSync, type Stats, statSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
-import type { SiteFile } from '../../../src/client/redeploy.ts'
 import { partHead } from '../../../src/client/redeploy.ts'
 import { changedMeanwhile } from '../../../src/client/site-files.ts'
 import { invalid, tryParse } from '../../../src/errors.ts'
 import { withoutLogin } from '../../../src/secret.ts'
-import { type LocalFile, piecesOf, throwUnreadable, untilTimeDiffers, versionOf } from './local-file.ts'
+import { type LocalFile, piecesOf, reading, throwUnreadable, untilTimeDiffers, versionOf } from './local-file.ts'
 import { downloadChunks, stdinChunks } from './streams.ts'
 
 interface FolderOptions {
@@ -21,8 +19,15 @@ interface FolderOptions {
   readonly hidden: boolean
 }
 
-interface Entry extends Pick<LocalFile, 'name' | 'bytes'>, Pick<SiteFile, 'pieces'> {
+interface Entry extends Pick<LocalFile, 'name' | 'bytes'> {
   readonly kind: 'file' | 'folder' | 'link'
+  pieces(pieceBytes?: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+}
+
+/** A byte of the content. */
+interface Sample {
+  readonly file: LocalFile
+  readonly offset: number
 }
 
 interface ListedEntry extends Entry {
@@ -31,6 +36,7 @@ interface ListedEntry extends Entry {
   readonly version: string | Buffer
   /** The time of a file's last change. */
   readonly changedMs?: number
+  readonly file?: LocalFile
 }
 
 /** A path, a web address, or stdin. */
@@ -38,10 +44,12 @@ type Source = Buffer | URL | '-'
 
 const contentTypes = { file: 'application/octet-stream', folder: 'application/x-directory', link: 'application/symlink' } as const
 const chunkBytes = 256 * 1_024
+const samplesMax = 8
 
 export class UploadForm {
-  readonly #entries: () => AsyncIterable<Entry> | Iterable<Entry>
-  readonly #boundary = `flotilla-${randomUUID()}`
+  readonly #entries: () => Iterable<Entry>
+  #sampleDistance = chunkBytes
+  readonly boundary = `flotilla-${randomUUID()}`
   /** Size of all files, measured before the upload. */
   totalBytes = 0
   /** Whether `totalBytes` is complete. The sizes of stdin and of URLs are not known in advance. */
@@ -49,8 +57,10 @@ export class UploadForm {
   /** Bytes of file content that were sent so far. */
   sentBytes = 0
   hiddenLeftOut = 0
+  /** The first byte of the files, and a few others at equal distances. */
+  samples: Sample[] = []
 
-  private constructor(entries: () => AsyncIterable<Entry> | Iterable<Entry>) {
+  private constructor(entries: () => Iterable<Entry>) {
     this.#entries = entries
   }
 
@@ -58,19 +68,20 @@ export class UploadForm {
   static async of(paths: readonly string[], options: FolderOptions): Promise<UploadForm> {
     // The upload walks the folders again, so that millions of files need only a number each in memory.
     const versions: number[] = []
-    const form = new UploadForm(async function* () {
+    const form = new UploadForm(function* () {
       let position = 0
-      for await (const entry of entriesOf(paths, options)) {
+      for (const entry of entriesOf(paths, options)) {
         if (crc32(entry.version) !== versions[position++]) throw changedMeanwhile(`"${entry.source}"`)
         yield entry
       }
     })
-    const names = new Set(paths.map(path => nameOf(sourceOf(path)).toString()))
-    if (names.size < paths.length) throw invalid('two of the paths end with the same name: expected different ones, or add them one by one')
+    if (new Set(namesOf(paths)).size < paths.length)
+      throw invalid('two of the paths end with the same name: expected different ones, or add them one by one')
     let latestMs = 0
-    for await (const { source, bytes, version, changedMs = 0 } of entriesOf(paths, options, count => (form.hiddenLeftOut += count))) {
+    for (const { source, bytes, version, changedMs = 0, file } of entriesOf(paths, options, count => (form.hiddenLeftOut += count))) {
       versions.push(crc32(version))
       latestMs = Math.max(latestMs, changedMs)
+      if (file !== undefined) form.#sample(file)
       form.totalBytes += bytes
       form.isMeasured &&= Buffer.isBuffer(source)
     }
@@ -86,7 +97,11 @@ export class UploadForm {
   }
 
   get type(): string {
-    return `multipart/form-data; boundary=${this.#boundary}`
+    return `multipart/form-data; boundary=${this.boundary}`
+  }
+
+  *entries(): Iterable<Entry & { readonly type: string }> {
+    for (const entry of this.#entries()) yield { ...entry, type: contentTypes[entry.kind] }
   }
 
   /** Small files are read at once and sent together: a stream and a write for each would cost more than Kubo needs to store them. */
@@ -102,8 +117,8 @@ export class UploadForm {
       const taken = parts.splice(0)
       return taken.length === 1 && taken[0] ? taken[0] : Buffer.concat(taken)
     }
-    for await (const { kind, name, bytes, pieces } of this.#entries()) {
-      append(partHead(this.#boundary, { name, type: contentTypes[kind] }))
+    for (const { kind, name, type, bytes, pieces } of this.entries()) {
+      append(partHead(this.boundary, { name, type }))
       for await (const piece of pieces()) {
         if (kind === 'file') this.sentBytes += piece.length
         append(piece)
@@ -113,16 +128,31 @@ export class UploadForm {
       append(Buffer.from('\r\n'))
       if (partsBytes >= chunkBytes) yield flush()
     }
-    append(Buffer.from(`--${this.#boundary}--\r\n`))
+    append(Buffer.from(`--${this.boundary}--\r\n`))
     yield flush()
+  }
+
+  /** The total is not known yet, so the distance doubles whenever there are too many samples. */
+  #sample(file: LocalFile): void {
+    for (let offset; (offset = this.samples.length * this.#sampleDistance - this.totalBytes) < file.bytes;) {
+      if (this.samples.push({ file, offset }) <= samplesMax) continue
+      this.samples = this.samples.filter((_, at) => at % 2 === 0)
+      this.#sampleDistance *= 2
+    }
   }
 }
 
-async function* entriesOf(
+/** The names of the paths in the upload. @throws ClusterError `invalid` */
+export function namesOf(paths: readonly string[]): readonly string[] {
+  return paths.map(path => nameOf(sourceOf(path)).toString())
+}
+
+/** It is synchronous, because the way through the thread pool takes longer than the calls. */
+function* entriesOf(
   paths: readonly string[],
   options: FolderOptions,
   onHidden: WalkState['onHidden'] = () => {}
-): AsyncGenerator<ListedEntry, void, undefined> {
+): Generator<ListedEntry, void, undefined> {
   for (const path of paths) {
     const source = sourceOf(path)
     const name = nameOf(source)
@@ -131,23 +161,23 @@ async function* entriesOf(
       continue
     }
     // A link that the user names is followed. Links inside of folders are not.
-    const stats = await stat(source).catch(throwUnreadable(source))
+    const stats = reading(source, () => statSync(source))
     if (stats.isDirectory() && !options.recursive) throw invalid(`"${path}" is a folder: add -r to take all that is in it`)
     yield* entriesUnder({ path: source, name, stats, hidden: options.hidden, onHidden })
   }
 }
 
-async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState): AsyncGenerator<ListedEntry, void, undefined> {
+function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState): Generator<ListedEntry, void, undefined> {
   if (stats.isFile()) {
     const file: LocalFile = { name, source: path, bytes: stats.size, version: versionOf(stats) }
-    return yield { kind: 'file', ...file, changedMs: stats.ctimeMs, pieces: () => piecesOf(file) }
+    return yield { kind: 'file', ...file, file, changedMs: stats.ctimeMs, pieces: pieceBytes => piecesOf(file, pieceBytes) }
   }
   if (stats.isSymbolicLink()) {
-    const target = await readlink(path, 'buffer').catch(throwUnreadable(path))
+    const target = reading(path, () => readlinkSync(path, 'buffer'))
     return yield { kind: 'link', name, source: path, bytes: 0, version: target, pieces: () => [target] }
   }
   if (!stats.isDirectory()) throw invalid(`"${path}" is neither a file nor a folder: expected one of them, or a stream on stdin by "-"`)
-  const all = (await readdir(path, 'buffer').catch(throwUnreadable(path))).sort(Buffer.compare)
+  const all = reading(path, () => readdirSync(path, 'buffer')).sort(Buffer.compare)
   const names = hidden ? all : all.filter(inner => !inner.toString('latin1').startsWith('.'))
   onHidden(all.length - names.length)
   const version = Buffer.concat([slash, ...names.flatMap(inner => [inner, slash])])
@@ -157,7 +187,7 @@ async function* entriesUnder({ path, name, stats, hidden, onHidden }: WalkState)
     yield* entriesUnder({
       path: at,
       name: Buffer.concat([name, slash, inner]),
-      stats: await lstat(at).catch(throwUnreadable(at)),
+      stats: reading(at, () => lstatSync(at)),
       hidden,
       onHidden
     })

@@ -17,8 +17,8 @@ export interface PinArguments {
   readonly allocations?: string | undefined
 }
 
-export function withPinOptions<T>(parser: Argv<T>) {
-  return withExpiry(parser.option('name', { type: 'string', describe: 'Name of the pin' }))
+export function withPinOptions<T>(parser: Argv<T>, nameMeaning = 'Name of the pin') {
+  return withExpiry(parser.option('name', { type: 'string', describe: nameMeaning }))
     .option('replication-min', { type: 'number', alias: 'rmin', describe: 'Minimum number of copies; -1 means every peer' })
     .option('replication-max', { type: 'number', alias: 'rmax', describe: 'Maximum number of copies; -1 means every peer' })
     .option('meta', { type: 'string', array: true, nargs: 1, describe: 'Metadata of the pin, as key=value; can be repeated' })

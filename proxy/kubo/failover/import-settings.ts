@@ -5,12 +5,12 @@
  * @see https://github.com/ipfs/kubo/blob/master/docs/config.md#import
  */
 import { z } from 'zod'
+import type { LeafFormat } from '../../../src/blocks/leaves.ts'
 import { ClusterError, isFault } from '../../../src/errors.ts'
 import { importDefaults, parseKuboSize } from '../../../src/kubo/import-settings.ts'
 import { parseKuboFlag } from '../commands/call.ts'
 import { changedQuery, readQuery } from '../http/target.ts'
 import type { Upstream } from '../http/upstream.ts'
-import type { LeafFormat } from '../pipeline/leaves.ts'
 
 export const importSettings = z.object({
   CidVersion: z.number().nullish(),

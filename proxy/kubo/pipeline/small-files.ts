@@ -1,6 +1,7 @@
 /** Predicts the roots of the small files in a form of `add`, so that their holders get them without a call to Kubo. */
+
+import { likelyRootsOf } from '../../../src/blocks/leaves.ts'
 import type { Block } from '../../../src/blocks/types.ts'
-import { likelyRootsOf } from './leaves.ts'
 
 /** For larger files, hashing costs about as much as the call. */
 const fileBytesMax = 64 << 10

@@ -4,6 +4,7 @@
  */
 import type { PlannedPin, UploadApi, UploadPipeline } from '../../../src/api/upload-pipeline.ts'
 import { partsOf } from '../../../src/blocks/cids.ts'
+import { LeafCutter, type LeafFormat } from '../../../src/blocks/leaves.ts'
 import type { Block } from '../../../src/blocks/types.ts'
 import { flawOf } from '../../../src/blocks/verify.ts'
 import { messageOf } from '../../../src/errors.ts'
@@ -12,7 +13,6 @@ import type { Log } from '../../../src/runtime/log.ts'
 import type { Cid } from '../../../src/types.ts'
 import { FormParts } from '../../http/form-parts.ts'
 import { ArchiveBlocks } from './archive-blocks.ts'
-import { LeafCutter, type LeafFormat } from './leaves.ts'
 import { SmallFiles } from './small-files.ts'
 
 export interface UploadTapParts {

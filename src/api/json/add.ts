@@ -14,6 +14,10 @@ export interface AddOptions extends Omit<PinOptions, 'mode' | 'pinUpdate'> {
   readonly isWrapped?: boolean | undefined
   /** Default: 0. */
   readonly cidVersion?: 0 | 1 | undefined
+  /** Kubo's `Import` settings decide the CIDs, as for `ipfs add`. That includes the default of `cidVersion`. */
+  readonly usesImportSettings?: boolean | undefined
+  /** Without `name`, each pin is named after its file or folder. */
+  readonly isNamedAfterFiles?: boolean | undefined
   /** When the upload succeeds. By default that is when it survives the loss of any one machine; `committed` waits for no copy. */
   readonly wait?: ReturnLevel | undefined
   /** Twice a second while the peer waits for copies, adds an item with their progress. */
@@ -54,11 +58,14 @@ component(addedFileJson, 'Added', 'A file or a folder of an upload.', {
   copies: 'with `copy-progress`: the progress of the copies of this root'
 })
 
-export function writeAddOptions({ isWrapped, cidVersion, wait, showsCopies, staging, ...pin }: AddOptions): URLSearchParams {
+export function writeAddOptions(options: AddOptions): URLSearchParams {
+  const { isWrapped, cidVersion, usesImportSettings, isNamedAfterFiles, wait, showsCopies, staging, ...pin } = options
   const own = queryOf({
     'stream-channels': true,
     'wrap-with-directory': isWrapped,
     'cid-version': cidVersion,
+    'import-settings': usesImportSettings,
+    'file-names': isNamedAfterFiles,
     wait,
     'copy-progress': showsCopies
   })

@@ -1,8 +1,8 @@
 /** Predicts the leaves into which Kubo's `add` cuts a file. They are nearly all of its bytes, and depend on few options. */
 import { hash } from 'node:crypto'
-import { blockCidOf, dagPbCodec, rawCodec, withCodec } from '../../../src/blocks/cids.ts'
-import { framed } from '../../../src/blocks/sections.ts'
-import type { Block } from '../../../src/blocks/types.ts'
+import { blockCidOf, dagPbCodec, rawCodec, withCodec } from './cids.ts'
+import { framed } from './sections.ts'
+import type { Block } from './types.ts'
 
 export interface LeafFormat {
   readonly chunkBytes: number
