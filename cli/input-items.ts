@@ -17,8 +17,8 @@ export interface InputItems<Item> extends AsyncDisposable {
 }
 
 interface Readers<Item> {
-  /** Parses an argument. @throws ClusterError `invalid` */
-  readonly parseArgument: (arg: string) => Item
+  /** Parses an argument, or looks up a name. @throws ClusterError */
+  readonly parseArgument: (arg: string) => Item | Promise<Item>
   /** Parses a list. @throws ClusterError `invalid`, `refused` with the line number */
   readonly parseList: (bytes: AsyncIterable<Uint8Array>, options?: ListOptions) => AsyncIterable<Item>
 }
@@ -36,7 +36,8 @@ export const callsMax = 16
 
 /** @throws ClusterError `invalid`, `refused` if an argument or a line cannot be read */
 export async function inputItems<Item>(args: readonly string[], { parseArgument, parseList }: Readers<Item>): Promise<InputItems<Item>> {
-  const items = args.map(arg => (arg === '-' ? null : parseArgument(arg)))
+  const items: (Item | null)[] = []
+  for (const arg of args) items.push(arg === '-' ? null : await parseArgument(arg))
   const lists = items.filter(item => item === null).length
   if (lists > 1) throw invalid('"-" is given more than once, and stdin can be read only once')
   const stored = lists === 0 ? undefined : await checkedInput(parseList)

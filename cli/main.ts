@@ -108,6 +108,8 @@ const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   ],
   'Keep content': [
     lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
+    lazy('ls [pin]', 'List the pins, the versions of one, or the files in it', () => import('./commands/files/ls.ts')),
+    lazy('get <pin>', 'Download a pin, or a file or folder in it', () => import('./commands/files/get.ts')),
     lazy('pin', 'Add, remove, edit, list and repair pins', () => import('./commands/pin/pin.ts')),
     lazy('trash', 'List, restore and purge removed pins', () => import('./commands/trash/trash.ts'))
   ],
@@ -136,7 +138,7 @@ const commands = Object.values(commandGroups).flat()
 
 /** These only list, and their output can be long or endless. So they end when their reader does. */
 export const longLists: readonly string[] = [
-  ...['status', 'events', 'pin ls', 'pin requests', 'pin explain', 'trash ls'],
+  ...['status', 'events', 'ls', 'pin ls', 'pin requests', 'pin explain', 'trash ls'],
   ...['state export', 'backup ls', 'backup diff']
 ]
 

@@ -28,7 +28,7 @@ const owners: readonly (readonly [RegExp, RegExp])[] = [
   [/^modern-tar/, /^cli\/up\/kubo\/download\.ts$/],
   [/^csv-parse/, /^src\/pin-files\/tables\.ts$/],
   [/^(aws4fetch|@rgrove\/parse-xml)$/, /^cli\/backup\/repository\/s3-target\.ts$/],
-  [/^ipfs-unixfs-exporter$/, /^cli\/backup\/files\/file-tree\.ts$/],
+  [/^ipfs-unixfs-exporter$/, /^src\/files\/file-tree\.ts$/],
   [/^fastify$/, /^proxy\//],
   [/^(ipfs-unixfs-importer|@fastify\/busboy)$/, /^cli\/up\/built-in-node\//],
   [/^kubo-rpc-client$/, /^cli\/up\/local-kubo\.ts$/],

@@ -4,6 +4,7 @@ import { refused } from '../../src/errors.ts'
 import { requestsOf, storedForm } from '../../src/pin-requests.ts'
 import type { Pin } from '../../src/types.ts'
 import { parsePastTime } from '../option-values.ts'
+import type { NamedPins, Version } from '../pin-names.ts'
 import { pinsOfLines, pinsUnder } from './pins.ts'
 import type { Snapshot } from './repository/catalog.ts'
 import type { Root } from './repository/parts.ts'
@@ -36,6 +37,25 @@ export async function* savedPins(repository: Repository, snapshot: Snapshot, pre
   for await (const { before: root, after: pin } of rootPairs(repository.roots(snapshot), pins)) {
     if (++count % 10_000 === 0) repository.options.onProgress(`reading the pins: ${count} of ${snapshot.pins}`)
     if (root !== undefined && pin !== undefined) yield { ...root, pin, names: requestsOf(storedForm(pin)).map(({ name }) => name) }
+  }
+}
+
+/** The versions in the latest snapshot of the names with which `text` begins. The snapshot is read once, and only if a name is asked for. */
+export function savedVersions(repository: Repository, text: string): NamedPins {
+  const read = async (): Promise<readonly (Version & { readonly name: string })[]> => {
+    const found = []
+    for await (const { pin } of savedPins(repository, snapshotNamed(repository.snapshots, 'latest')))
+      for (const { name, created } of requestsOf(storedForm(pin)))
+        if (name !== '' && text.startsWith(name)) found.push({ cid: pin.cid, timestamp: created, name })
+    return found.sort((one, other) => one.timestamp - other.timestamp)
+  }
+  let all: ReturnType<typeof read> | undefined
+  return {
+    async *allocations({ name, order, limit }) {
+      all ??= read()
+      const versions = (await all).filter(one => one.name === name)
+      yield* (order === 'newest' ? versions.reverse() : versions).slice(0, limit)
+    }
   }
 }
 

@@ -16,6 +16,7 @@ import { blockRoutes } from './routes/blocks.ts'
 import { bulkChangeRoutes } from './routes/bulk-changes.ts'
 import { descriptionRoute, tokenRoute } from './routes/description.ts'
 import { feedRoutes } from './routes/feed.ts'
+import { filesRoute } from './routes/files.ts'
 import { healthRoutes } from './routes/health.ts'
 import { leafRoutes } from './routes/leaves.ts'
 import { nameRoutes } from './routes/names.ts'
@@ -38,6 +39,7 @@ export const routes: readonly RestRoute[] = [
   ...stateRoutes,
   ...blockRoutes,
   ...leafRoutes,
+  filesRoute,
   ...tokenRoutes,
   ...declaredRoutes,
   descriptionRoute(() => described)

@@ -158,8 +158,7 @@ export const coreCalls: Declarations<CoreApi> = {
 
   // ---- blocks and repositories ----
 
-  // Customers get no blocks, because a block does not say whose it is.
-  readBlocks: { route: null, optionsAt: 1, right: 'read', customers: 'refused' },
+  readBlocks: { route: null, optionsAt: 1, right: 'read', customers: 'filtered' },
   // No quota counts blocks without a pin, so only administrators may write them.
   writeBlocks: { route: null, optionsAt: 1, right: 'administer', customers: 'refused' },
   findBlocks: {

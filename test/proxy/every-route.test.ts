@@ -59,6 +59,7 @@ const bodies: Readonly<Record<string, () => { headers: readonly string[]; body: 
   'REST API POST /backup/report': () => json({ scope: 'whole', is_complete: true, target: 'folder' }),
   'REST API POST /blocks/read': () => json({ blocks: [{ cid }] }),
   'REST API POST /replication': () => json({ replication_factor_min: 1, replication_factor_max: 2, pins: [{ cid }] }),
+  'REST API POST /add/leaves': () => json({ cids: [cid] }),
   'REST API POST /sizes': () => json({ cids: [cid] }),
   'REST API POST /blocks/find': () => json({ cids: [cid] }),
   'pinning service POST /pins': () => json({ cid }),

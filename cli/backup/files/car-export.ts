@@ -6,13 +6,14 @@ import { linksOf } from '../../../src/blocks/links.ts'
 import { sectionHead } from '../../../src/blocks/sections.ts'
 import type { Block } from '../../../src/blocks/types.ts'
 import { tryParse } from '../../../src/errors.ts'
+import { BlockReader } from '../../../src/files/block-reader.ts'
 import { GrowingBytes } from '../../../src/runtime/growing-bytes.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { cidFromBytes } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { StoredBlocks } from '../repository/stored-blocks.ts'
-import { BlockReader } from './block-reader.ts'
+import { backupSource } from './backup-source.ts'
 
 /** A block that recurs after more blocks than these is written again, which the format allows. */
 const rememberedMax = 200_000
@@ -20,7 +21,7 @@ const chunkBytes = 256 << 10
 
 /** @throws EntryError at the first block that is absent or damaged */
 export async function* carOf(blocks: StoredBlocks, root: Cid, { signal }: Abortable = {}): AsyncGenerator<Uint8Array> {
-  const reader = new BlockReader(blocks, { ahead: 'content', signal })
+  const reader = new BlockReader(backupSource(blocks), { ahead: 'content', signal })
   const seen = new Recent<Cid, true>(rememberedMax)
   const chunk = new GrowingBytes()
   chunk.add(carHeader(root))

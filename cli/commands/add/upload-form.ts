@@ -134,8 +134,9 @@ export class UploadForm {
 
   /** The total is not known yet, so the distance doubles whenever there are too many samples. */
   #sample(file: LocalFile): void {
-    for (let offset; (offset = this.samples.length * this.#sampleDistance - this.totalBytes) < file.bytes;) {
-      if (this.samples.push({ file, offset }) <= samplesMax) continue
+    const nextOffset = (): number => this.samples.length * this.#sampleDistance - this.totalBytes
+    while (nextOffset() < file.bytes) {
+      if (this.samples.push({ file, offset: nextOffset() }) <= samplesMax) continue
       this.samples = this.samples.filter((_, at) => at % 2 === 0)
       this.#sampleDistance *= 2
     }

@@ -2,7 +2,6 @@
 
 import { invalid } from '../../../src/errors.ts'
 import { counted } from '../../../src/text/counted.ts'
-import { typedTarget } from '../../../src/text/typed-cid.ts'
 import type { Snapshot } from '../../backup/repository/catalog.ts'
 import { command, group } from '../../command.ts'
 import { formatUtc, noteLine, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
@@ -22,7 +21,10 @@ const listCommand = command({
   builder: parser =>
     withTarget(parser)
       .hide('host')
-      .positional('what', { type: 'string', describe: 'For pins: the id of a snapshot, latest, or a time. For files: a CID or CID/path' })
+      .positional('what', {
+        type: 'string',
+        describe: 'For pins: the id of a snapshot, latest, or a time. For files: a CID or a name, and optionally a path in it'
+      })
       .option('prefix', prefixOption)
       .option('recursive', { type: 'boolean', alias: 'r', default: false, describe: 'Also list the files in subfolders' })
       .epilogue(
@@ -33,10 +35,10 @@ const listCommand = command({
     // Ids and times begin with a digit, and CIDs with a letter.
     const isSnapshot = what !== undefined && /^(\d|latest$)/.test(what)
     if (options.prefix !== undefined && !isSnapshot) throw invalid('--prefix selects pins: name a snapshot, or "latest"')
-    if (options.recursive && (isSnapshot || what === undefined)) throw invalid('--recursive lists files: name a CID')
+    if (options.recursive && (isSnapshot || what === undefined)) throw invalid('--recursive lists files: name a pin')
     if (what === undefined) await listSnapshots(options)
     else if (isSnapshot) await listPins(what, options)
-    else await listFiles({ ...options, path: typedTarget(what) })
+    else await listFiles({ ...options, path: what })
   }
 })
 

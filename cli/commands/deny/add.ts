@@ -4,7 +4,7 @@ import type { Json } from '../../../src/api/json/fields.ts'
 import { containingPinJson, denyReasonMax, denyRulesMax, type ListedDenyRule, listedDenyRuleJson } from '../../../src/api/takedown.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { blockKey, type Finding, gapsOf, isComplete, type Rejected, TakedownSearch } from '../../../src/client/takedown-steps.ts'
-import { ClusterError, invalid, refused, reworded } from '../../../src/errors.ts'
+import { ClusterError, invalid, refused, reworded, tryParse } from '../../../src/errors.ts'
 import { targetsInFile } from '../../../src/pin-files/pin-files.ts'
 import { inParallel } from '../../../src/runtime/pool.ts'
 import { counted } from '../../../src/text/counted.ts'
@@ -15,6 +15,7 @@ import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
 import { formatUtc, incompleteExitCode, noteLine, Progress, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { isName, onlyVersion } from '../../pin-names.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
@@ -57,7 +58,7 @@ export const denyAddCommand = peerCommand({
   async handler({ reason = '', dryRun, yes, json, ...options }, client) {
     const searchMs = parseDurationOption(options.searchTimeout)
     const timeoutMs = parseDurationOption(options.waitTimeout)
-    await using input = await reportedTargets(options.targets)
+    await using input = await reportedTargets(options.targets, client)
     if (input.count > denyRulesMax)
       throw invalid(
         `the list has ${input.count} addresses, and a cluster has at most ${denyRulesMax} deny rules: deny their folders instead`
@@ -84,8 +85,11 @@ export const denyAddCommand = peerCommand({
   }
 })
 
-export function reportedTargets(args: readonly string[]): Promise<InputItems<Cid | IpfsPath>> {
-  return inputItems(args, { parseArgument: reportedTarget, parseList: bytes => targetsInFile(bytes, listedTarget, listAdvice) })
+/** @param client looks up the names of pins. Without it, a name is refused */
+export function reportedTargets(args: readonly string[], client?: FlotillaClient): Promise<InputItems<Cid | IpfsPath>> {
+  const parseArgument = async (text: string): Promise<Cid | IpfsPath> =>
+    client && isName(text) && tryParse(() => reportedTarget(text)) === undefined ? (await onlyVersion(client, text)).cid : reportedTarget(text)
+  return inputItems(args, { parseArgument, parseList: bytes => targetsInFile(bytes, listedTarget, listAdvice) })
 }
 
 /** A line of a list, which may come from `deny ls --json`. */

@@ -6,9 +6,9 @@ import { siteWarnings } from '../../../src/client/site-files.ts'
 import { refused } from '../../../src/errors.ts'
 import { refusePasswords } from '../../../src/sites/passwords.ts'
 import { ruleWarnings } from '../../../src/sites/rule-warnings.ts'
-import { typedTarget } from '../../../src/text/typed-cid.ts'
 import { type CommonOptions, clientSettings } from '../../connection.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { namedTarget } from '../../pin-names.ts'
 import { onStopSignal } from '../../stop-signals.ts'
 import { readWhole } from '../add/local-file.ts'
 import { CopiesDisplay } from '../pin/wait.ts'
@@ -56,14 +56,14 @@ export const setCommand = peerCommand({
     withNameFlags(
       parser
         .positional('name', { ...nameArgument, describe: 'Label of the name, such as books; it is created if it is missing' })
-        .positional('cid', { type: 'string', demandOption: true, describe: 'A CID, or a path below one' })
+        .positional('cid', { type: 'string', demandOption: true, describe: 'A CID or the name of a pin, or a path below one' })
         .option('message', messageOption)
     )
       .example('$0 name set books bafybei…', 'after another tool has uploaded the site')
       .epilogue('Unlike "deploy", this does not check _redirects and _headers.'),
   async handler(options, client) {
     const label = labelOf(options.name)
-    const target = typedTarget(options.cid)
+    const target = await namedTarget(client, options.cid)
     const settings = { ...settingsOf(options), message: versionMessageOf(options.message) }
     await runAndPrint(client, options, async call => {
       const before = await client.checkName(label, { ...settings, signal: call.signal })

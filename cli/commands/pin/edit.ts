@@ -5,10 +5,10 @@ import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid, refused } from '../../../src/errors.ts'
 import { listedInFile } from '../../../src/pin-files/pin-files.ts'
 import { areValidFactors, expectedFactors } from '../../../src/policy.ts'
-import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { Cid } from '../../../src/types.ts'
 import { inputItems } from '../../input-items.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { namedCid } from '../../pin-names.ts'
 import { allPins, editCopies } from './edit-copies.ts'
 import { allocationsOf, pinOptionsOf, withPinOptions } from './options.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
@@ -20,7 +20,7 @@ export const pinEditCommand = peerCommand({
   builder: parser =>
     withPinOptions(
       parser
-        .positional('cid', { type: 'string', array: true, describe: 'CID of the pin, or several; - reads a list from stdin' })
+        .positional('cid', { type: 'string', array: true, describe: 'Name or CID of the pin, or several; - reads a list from stdin' })
         .option('request', {
           type: 'string',
           nargs: 1,
@@ -44,7 +44,7 @@ export const pinEditCommand = peerCommand({
     if ((first === undefined) === !all) throw invalid('give either CIDs, - for a list on stdin, or --all')
     const wanted = { ...pinOptionsOf(options), ...(options.permanent && { expireAt: null }) }
     if (first !== undefined && first !== '-' && second === undefined && owner === undefined && !customers) {
-      const cid = typedCid(first)
+      const cid = await namedCid(client, first)
       if (Object.keys(wanted).length === 0 && options.allocations === undefined)
         throw invalid('there is nothing to change: give --name, --meta, --rmin, --rmax, --allocations, --expire-in or --permanent')
       const request = options.request ?? (await onlyRequest(client, cid))
@@ -63,7 +63,10 @@ export const pinEditCommand = peerCommand({
     if (owner === '') throw invalid('--owner is empty: expected the name of a token with a prefix')
     await using input = all
       ? await allPins(client, owner)
-      : await inputItems<SelectedPin>(given, { parseArgument: text => ({ cid: typedCid(text) }), parseList: listedInFile })
+      : await inputItems<SelectedPin>(given, {
+          parseArgument: async text => ({ cid: await namedCid(client, text) }),
+          parseList: listedInFile
+        })
     await editCopies(client, input, { replicationMin, replicationMax, owner, withCustomers: customers, isAll: all, json: options.json })
   }
 })

@@ -2,11 +2,11 @@
 
 import { placementJson } from '../../../src/api/json/placement.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
-import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { PinPlacement } from '../../../src/types.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
 import { Progress, printJson, printLines, sizeOrDash, tableOf } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { namedCid } from '../../pin-names.ts'
 import { noteUnpinnedHint } from './unpinned-hints.ts'
 
 export const pinExplainCommand = peerCommand({
@@ -18,12 +18,12 @@ export const pinExplainCommand = peerCommand({
         type: 'string',
         array: true,
         demandOption: true,
-        describe: 'Pinned or unpinned CIDs; - reads a list from stdin'
+        describe: 'Names of pins, or pinned or unpinned CIDs; - reads a list from stdin'
       })
       .option('network', { type: 'boolean', describe: 'Check whether other nodes can fetch it; the default for one CID without --json' })
       .example('$0 pin explain bafybei…', 'each peer with the reason'),
   async handler({ cids, ...options }, client) {
-    await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
+    await using input = await inputItems(cids, { parseArgument: text => namedCid(client, text), parseList: cidsInFile })
     const network = options.network ?? (cids.length === 1 && cids[0] !== '-' && !options.json)
     await forEachItem(input, {
       async call(cid) {

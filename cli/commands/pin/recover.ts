@@ -6,13 +6,13 @@ import { peerUnreachable, refused } from '../../../src/errors.ts'
 import { cidsInFile } from '../../../src/pin-files/pin-files.ts'
 import { Recent } from '../../../src/runtime/recent.ts'
 import { formatSize } from '../../../src/text/size.ts'
-import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { Cid, PinStatus } from '../../../src/types.ts'
 import { command } from '../../command.ts'
 import { type CommonOptions, connect } from '../../connection.ts'
 import { forEachItem, inputItems } from '../../input-items.ts'
 import { noteLine, Progress, printJson, printLine, printLines } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { namedCid } from '../../pin-names.ts'
 import { describeStatus } from './status.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
@@ -28,7 +28,7 @@ export const pinRecoverCommand = command({
       .positional('cids', {
         type: 'string',
         array: true,
-        describe: 'Pins to check; without any, all pins; - reads a list from stdin'
+        describe: 'Names or CIDs of the pins to check; without any, all pins; - reads a list from stdin'
       })
       .example('$0 pin recover bafybei…', 'prints the status when every holder has checked its copy')
       .example('$0 status --filter error --json | $0 pin recover -', 'checks all failed pins')
@@ -37,8 +37,8 @@ export const pinRecoverCommand = command({
 })
 
 export async function recoverPins(args: readonly string[], options: CommonOptions): Promise<void> {
-  await using input = await inputItems(args, { parseArgument: typedCid, parseList: cidsInFile })
   await using client = connect(options)
+  await using input = await inputItems(args, { parseArgument: text => namedCid(client, text), parseList: cidsInFile })
   using line = new Progress({ logMs: loggedProgressMs })
   const checks = new Checks(client, line)
   const show = statusPrinter(options)
@@ -105,12 +105,12 @@ export const pinCancelCommand = peerCommand({
         type: 'string',
         array: true,
         demandOption: true,
-        describe: 'Pins that are being fetched, are queued, or have failed; - reads a list from stdin'
+        describe: 'Names or CIDs of pins that are being fetched, are queued, or have failed; - reads a list from stdin'
       })
       .option('local', { type: 'boolean', describe: 'Only on the contacted peer' })
       .example('$0 pin cancel bafybei…', '"pin recover" or "pin add" with the same CID starts it again'),
   async handler({ cids, local, ...options }, client) {
-    await using input = await inputItems(cids, { parseArgument: typedCid, parseList: cidsInFile })
+    await using input = await inputItems(cids, { parseArgument: text => namedCid(client, text), parseList: cidsInFile })
     const call = (cid: Cid) => withUnpinnedHint(client, client.cancel(cid, { local }), input)
     await forEachItem(input, { call, show: statusPrinter(options), json: options.json })
   }

@@ -15,6 +15,7 @@ import { yesOption } from '../../confirm.ts'
 import { callsMax, forEachItem, inputItems } from '../../input-items.ts'
 import { formatUtc, noteLine, printJson, printLine, shellWord } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { isName, onlyVersion } from '../../pin-names.ts'
 import { manualPinHint, withUnpinnedHint } from './unpinned-hints.ts'
 
 interface Removal {
@@ -28,7 +29,12 @@ export const pinRemoveCommand = peerCommand({
   describe: 'Remove your requests for CIDs; a pin goes with its last request',
   builder: parser =>
     parser
-      .positional('targets', { type: 'string', array: true, demandOption: true, describe: 'CIDs or paths; - reads a list from stdin' })
+      .positional('targets', {
+        type: 'string',
+        array: true,
+        demandOption: true,
+        describe: 'Names, CIDs or paths; - reads a list from stdin'
+      })
       .option('owner', { type: 'string', nargs: 1, describe: 'Remove only the requests under the prefix of this token' })
       .option('request', { type: 'string', nargs: 1, describe: 'Remove only the request with this id, from "pin requests"' })
       .option('all', { type: 'boolean', describe: 'Also remove the requests of customers, names and the pinning service' })
@@ -36,6 +42,7 @@ export const pinRemoveCommand = peerCommand({
       .conflicts('all', ['owner', 'request'])
       // COMPAT(0.8.0): scripts pass this flag, because that release asked before it removed the requests of others.
       .option('yes', { ...yesOption, hidden: true })
+      .example('$0 pin rm letters@1', 'the oldest version. A name alone is refused if it has several')
       .example('$0 pin rm --owner alice bafybei…', 'the CID stays pinned if others want it')
       .example('$0 pin ls --name-prefix b/ --json | $0 pin rm -', 'removes only the listed requests')
       .epilogue('"flotilla trash restore" undoes a removal.'),
@@ -43,7 +50,10 @@ export const pinRemoveCommand = peerCommand({
     // An empty value mostly comes from an unset variable in a script.
     if (owner === '' || request === '')
       throw invalid(`--${owner === '' ? 'owner' : 'request'} is empty: leave it out to remove your own request`)
-    await using input = await inputItems<Removal>(options.targets, { parseArgument: removalOf, parseList: removalsInFile })
+    await using input = await inputItems<Removal>(options.targets, {
+      parseArgument: text => removalOf(client, text),
+      parseList: removalsInFile
+    })
     const removed = new RemovedPins()
     try {
       await forEachItem(input, {
@@ -72,8 +82,10 @@ function removedRequests(pin: Pin): string {
   return `${counted(ownedRequestsOf(pin).length, 'request')} removed${left}${pin.name && `  ${pin.name}`}`
 }
 
-function removalOf(argument: string): Removal {
-  return { target: typedTarget(argument) }
+async function removalOf(client: FlotillaClient, argument: string): Promise<Removal> {
+  if (!isName(argument)) return { target: typedTarget(argument) }
+  const { cid, matched } = await onlyVersion(client, argument)
+  return { target: cid, matched }
 }
 
 async function* removalsInFile(bytes: AsyncIterable<Uint8Array>, options?: ListOptions): AsyncIterable<Removal> {

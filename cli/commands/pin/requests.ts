@@ -4,18 +4,18 @@ import { requestJson } from '../../../src/api/json/requests.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { hasRequests, type Replication } from '../../../src/pin-requests.ts'
 import { counted } from '../../../src/text/counted.ts'
-import { typedCid } from '../../../src/text/typed-cid.ts'
 import type { OwnedRequest, Pin } from '../../../src/types.ts'
 import { formatUtc, printJson, printLines, tableOf } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { namedCid } from '../../pin-names.ts'
 import { withUnpinnedHint } from './unpinned-hints.ts'
 
 export const pinRequestsCommand = peerCommand({
   command: 'requests <cid>',
   describe: 'List who wants a CID, under which name and with how many copies',
-  builder: parser => parser.positional('cid', { type: 'string', demandOption: true, describe: 'CID of the pin' }),
+  builder: parser => parser.positional('cid', { type: 'string', demandOption: true, describe: 'Name or CID of the pin' }),
   async handler(options, client) {
-    const cid = typedCid(options.cid)
+    const cid = await namedCid(client, options.cid)
     const requests = await withUnpinnedHint(client, client.requests(cid))
     if (options.json) for (const request of requests) printJson(requestJson.write(request))
     else printLines(requestTable(requests))

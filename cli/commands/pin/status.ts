@@ -12,7 +12,6 @@ import { formatBytes } from '../../../src/status/format.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'
-import { typedCid } from '../../../src/text/typed-cid.ts'
 import {
   type Cid,
   type Overview,
@@ -29,6 +28,7 @@ import type { CommonOptions } from '../../connection.ts'
 import { byName } from '../../members.ts'
 import { formatUtc, printJson, printLine, printLines, roleOf, roughly, sizeOrDash, tableOf } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
+import { namedCid } from '../../pin-names.ts'
 import { foundPins } from '../../pin-pages.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeGcPauses } from '../health/gc-pauses.ts'
@@ -43,7 +43,7 @@ import { noteUnpinnedHint } from './unpinned-hints.ts'
 export const statusCommand = peerCommand({
   builder: parser =>
     parser
-      .positional('cid', { type: 'string', describe: 'Show the status of this pin on each peer' })
+      .positional('cid', { type: 'string', describe: 'Name or CID of a pin, to show its status on each peer' })
       .option('local', { type: 'boolean', describe: 'With a CID or --filter: show only the contacted peer' })
       .option('filter', {
         type: 'string',
@@ -67,7 +67,7 @@ export const statusCommand = peerCommand({
       .example('$0 status --filter error', 'failed pins, with the peer and the reason')
       .example('$0 status bafybei…', 'one pin on each peer, with errors'),
   async handler(options, client) {
-    const cid = options.cid === undefined ? undefined : typedCid(options.cid)
+    const cid = options.cid === undefined ? undefined : await namedCid(client, options.cid)
     const filter = statusFilter(options.filter ?? '')
     if (options.filter !== undefined && filter === undefined)
       throw invalid('--filter is empty: expected a state such as error, or no --filter to show the whole cluster')

@@ -26,7 +26,7 @@ const listCommand = peerCommand({
       ),
   async handler({ limit, ...options }, client) {
     if (limit !== undefined && !(Number.isInteger(limit) && limit >= 0)) throw invalid('--limit takes a number of requests')
-    await using selection = await selectionOf(options)
+    await using selection = await selectionOf(client, options, 'all')
     const { requests } = await print(selected(client, selection, limit), options)
     if (requests === 0 && limit !== 0 && !options.json) noteLine(selection.isAll ? 'The trash is empty.' : 'Nothing in the trash matches.')
   }
@@ -46,7 +46,7 @@ const restoreCommand = peerCommand({
       .example('$0 trash restore --owner alice --dry-run', 'shows what would come back for one customer')
       .epilogue('The exit code is 1 if nothing could be restored, and 3 if only a part was, or if content is gone.'),
   async handler(options, client) {
-    await using selection = await selectionOf(options)
+    await using selection = await selectionOf(client, options, 'latest')
     requireExplicit(selection, options)
     if (!options.dryRun) return await restore(client, selection, options)
     const { requests, expired } = await print(selected(client, selection), options)
@@ -63,7 +63,7 @@ const emptyCommand = peerCommand({
       .option('yes', yesOption)
       .example('$0 trash empty --until 7d', 'purges what was removed more than a week ago'),
   async handler(options, client) {
-    await using selection = await selectionOf(options)
+    await using selection = await selectionOf(client, options, 'only')
     requireExplicit(selection, options)
     if (!options.yes && !options.dryRun && !canAsk(selection))
       throw invalid('this cannot be undone: add --yes to do it, or --dry-run to see what it selects')

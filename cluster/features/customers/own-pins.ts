@@ -11,7 +11,8 @@ import { underPrefix } from '../../../src/api/customers.ts'
 import type { Change, FeedOptions, FeedPage } from '../../../src/api/feed.ts'
 import { pagesOf } from '../../../src/api/pin-page.ts'
 import type { TrashFilter } from '../../../src/api/trash.ts'
-import { ClusterError, ignoreNotPinned } from '../../../src/errors.ts'
+import { type Block, type MissingBlock, type WantedBlock, wantedMax } from '../../../src/blocks/types.ts'
+import { ClusterError, ignoreNotPinned, invalid } from '../../../src/errors.ts'
 import { ownRequests, type Requested, requestsOf } from '../../../src/pin-requests.ts'
 import { batches } from '../../../src/runtime/batches.ts'
 import type { Abortable } from '../../../src/runtime/lifetime.ts'
@@ -58,6 +59,8 @@ type StatusCall = NonNullable<Parameters<ClusterApi['status']>[1]>
 /** Pins read at a time. */
 const pageMax = 100
 const statusPageMax = 1_000
+/** Blocks that wait in memory for a client. */
+const blocksMax = 32
 /** The reason that `KuboTracker.status` gives for an old version. It goes by the text, because that is all that other peers send. */
 const keptReason = /it is kept until its new version \S+ has its copies/g
 
@@ -268,6 +271,18 @@ export class OwnPins implements Partial<ClusterApi> {
     await this.allocation(cid, options)
     const placement = await this.#parts.api.explain(cid, { ...options, scope: this.#scope })
     return { ...placement, peers: placement.peers.map(peer => ({ ...peer, freeBytes: null })) }
+  }
+
+  /**
+   * A block does not say whose it is, but a customer may read any content whose CID it knows. Each batch is read before it is passed on,
+   * because a slow client would otherwise hold one of the few transfers that repairs need too. The reasons would describe members.
+   */
+  async *readBlocks(wanted: readonly WantedBlock[], { signal }: Abortable = {}): AsyncIterable<Block | MissingBlock> {
+    if (wanted.length > wantedMax) throw invalid(`one call can ask for at most ${wantedMax} blocks`)
+    for (const root of new Set(wanted.map(({ root }) => root))) await this.allocation(root, { signal })
+    for await (const some of batches(wanted, blocksMax))
+      for (const block of await Array.fromAsync(this.#parts.api.readBlocks(some, { signal })))
+        yield 'kind' in block ? { ...block, reason: `it is ${block.kind}` } : block
   }
 
   // ---- the cluster ----

@@ -11,12 +11,13 @@ import { CarReader } from '@ipld/car'
 import { decode } from '@ipld/dag-pb'
 import { UnixFS, type UnixFSOptions } from 'ipfs-unixfs'
 import { importer } from 'ipfs-unixfs-importer'
-import { Extraction } from '../../../cli/backup/files/extraction.ts'
-import { FileTree, resolveEntry } from '../../../cli/backup/files/file-tree.ts'
+import { backupSource } from '../../../cli/backup/files/backup-source.ts'
 import { openTarget } from '../../../cli/backup/repository/open-target.ts'
 import type { Target } from '../../../cli/backup/repository/target.ts'
+import { Extraction } from '../../../cli/extraction.ts'
 import { formatUtc } from '../../../cli/output.ts'
 import { pinFromJson } from '../../../src/api/json/pins.ts'
+import { FileTree, resolveEntry } from '../../../src/files/file-tree.ts'
 import { exportLine } from '../../../src/pin-files/lines.ts'
 import { encodeFields } from '../../../src/runtime/protobuf.ts'
 import { cidBytes, cidFromBytes } from '../../../src/text/codec.ts'
@@ -83,10 +84,10 @@ class World implements Disposable {
   async get(cid: Cid, { target = this.target, output = this.output } = {}) {
     await using repository = await this.machine.open(target, 'restore')
     await using blocks = await repository.openBlocks()
-    const tree = new FileTree(blocks, { ahead: 'content' })
+    const tree = new FileTree(backupSource(blocks), { ahead: 'content' })
     const failures: string[] = []
     const extraction = new Extraction(tree, { onProgress() {}, onFailed: ({ path }) => failures.push(path.slice(output.length + 1)) })
-    return { ...(await extraction.run(await tree.open(await resolveEntry(blocks, cid, [], {})), output)), failures }
+    return { ...(await extraction.run(await tree.open(await resolveEntry(backupSource(blocks), cid, [], {})), output)), failures }
   }
 
   run(command: string, ...words: string[]) {
@@ -192,7 +193,7 @@ test('each name of a sharded folder is found, and a bad shard costs only its own
   const root = await w.save(await w.sharded(names))
   await using repository = await w.machine.open(w.target, 'list')
   await using blocks = await repository.openBlocks()
-  for (const name of names) assert.equal((await resolveEntry(blocks, root, [name], {})).cid, w.text(name))
+  for (const name of names) assert.equal((await resolveEntry(backupSource(blocks), root, [name], {})).cid, w.text(name))
   const shard = cidFromBytes(decode(w.content.blocks.get(root)!).Links[0]!.Hash.bytes)
   const inShard = await w.get(shard, { output: join(w.scratch.path, 'shard') })
 

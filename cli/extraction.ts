@@ -1,5 +1,5 @@
 /**
- * Writes files of a backup into a folder. Content cannot write outside it: a name is one path segment, only real folders are entered, and
+ * Writes files of a pin or a backup into a folder. Content cannot write outside it: a name is one path segment, only real folders are entered, and
  * nothing that exists is replaced, so no folder can turn into a symlink. A file gets its name only when all of it is verified.
  *
  * Most file calls are synchronous, because for small files the way through the thread pool takes longer than the call.
@@ -22,11 +22,11 @@ import {
 } from 'node:fs'
 import { sep } from 'node:path'
 import { promisify } from 'node:util'
-import { ClusterError } from '../../../src/errors.ts'
-import { diskFaultOf, reasonOfWrite } from '../../../src/runtime/disk-fault.ts'
-import type { Cid } from '../../../src/types.ts'
-import { EntryError } from './block-reader.ts'
-import { type Entry, type FileTree, shownCid, type UnreadableEntry } from './file-tree.ts'
+import { ClusterError } from '../src/errors.ts'
+import { EntryError } from '../src/files/block-reader.ts'
+import { type Entry, type FileTree, shownCid, type UnreadableEntry } from '../src/files/file-tree.ts'
+import { diskFaultOf, reasonOfWrite } from '../src/runtime/disk-fault.ts'
+import type { Cid } from '../src/types.ts'
 
 export interface ExtractionCounts {
   /** Files and symlinks that were written. */
@@ -65,8 +65,15 @@ export class Extraction {
     this.#listeners = listeners
   }
 
-  /** Writes the entries of a folder, or one file, into `output`. @throws ClusterError `storage_failed` if a disk or the target fails */
-  async run(root: Entry, output: string): Promise<ExtractionCounts> {
+  /**
+   * Writes the entries of a folder, or one file, into `output`. Without `output`, it writes `root` itself into the current folder.
+   * @throws ClusterError `storage_failed` if a disk fails; the error of the source if that fails as a whole
+   */
+  async run(root: Entry, output?: string): Promise<ExtractionCounts> {
+    if (output === undefined) {
+      await this.#tryWrite(root, Buffer.from('.'))
+      return this.#counts
+    }
     try {
       mkdirSync(output, { recursive: true, mode: root.type === 'folder' ? folderModeOf(root) : 0o777 })
     } catch (error) {

@@ -1,15 +1,27 @@
-/**
- * Verified blocks of a backup for one depth-first traversal. The reader keeps the traversal's stack, and the index has the links and sizes of
- * all blocks, so a few range requests fetch what will be needed next. Calls must not overlap.
- */
+/** Verified blocks for one depth-first traversal. The reader keeps its stack, and so reads ahead what comes next. Calls must not overlap. */
 import { setImmediate } from 'node:timers/promises'
-import { blockCid, inlineBytes, isRaw } from '../../../src/blocks/cids.ts'
-import { flawOf } from '../../../src/blocks/verify.ts'
-import { ClusterError } from '../../../src/errors.ts'
-import type { Abortable } from '../../../src/runtime/lifetime.ts'
-import type { Cid } from '../../../src/types.ts'
-import { unpackLinks } from '../repository/index-file.ts'
-import type { StoredBlocks } from '../repository/stored-blocks.ts'
+import { blockCid, inlineBytes, isRaw } from '../blocks/cids.ts'
+import type { Block, MissingBlock } from '../blocks/types.ts'
+import { flawOf } from '../blocks/verify.ts'
+import { ClusterError } from '../errors.ts'
+import type { Abortable } from '../runtime/lifetime.ts'
+import type { Cid } from '../types.ts'
+
+export interface TreeSource {
+  /** The ends of two error messages. */
+  readonly advice: Readonly<Record<'missingEntry' | 'otherFormat', string>>
+  /** Only for a source with an index. @param cid in version 1 */
+  indexed?(cid: Cid): { readonly size: number; readonly isSound: boolean; links(): readonly Cid[] } | undefined
+  /** The blocks need not be verified. @param cids in version 1 */
+  read(cids: readonly Cid[], options: Abortable): AsyncIterable<Block | MissingBlock>
+  whyMissing(cid: Cid, note: MissingBlock | undefined): string
+}
+
+export interface SizedLink {
+  readonly cid: Cid
+  /** The size of all blocks below the link, as its author states it. */
+  readonly bytes?: number | undefined
+}
 
 /** A fault of one file or folder, after which the others can still be read. */
 export class EntryError extends ClusterError {
@@ -30,19 +42,22 @@ const cacheBytesMax = 2 * windowBytes
 const overheadBytes = 4 << 10
 /** Cached blocks need no I/O, so without a pause Ctrl-C would not be noticed. */
 const blocksPerTurn = 256
+/** Bitswap moves no larger block, so a link to more leads to a node with further links. */
+const leafBytesMax = 2 << 20
+const guessedBytes = 256 << 10
 
-export class BlockReader<Link extends { readonly cid: Cid }> {
-  readonly #blocks: StoredBlocks
+export class BlockReader<Link extends SizedLink> {
+  readonly #source: TreeSource
   readonly #options: ReaderOptions
   /** The next link is the last. */
   readonly #stack: { readonly link: Link; wasReadAhead: boolean }[] = []
-  /** The oldest first. `null` stands for a block that the target did not deliver. */
+  /** The oldest first. `null` stands for a block that the source did not deliver. */
   readonly #cache = new Map<Cid, Uint8Array | null>()
   #cacheBytes = 0
   #calls = 0
 
-  constructor(blocks: StoredBlocks, options: ReaderOptions) {
-    this.#blocks = blocks
+  constructor(source: TreeSource, options: ReaderOptions) {
+    this.#source = source
     this.#options = options
   }
 
@@ -64,24 +79,23 @@ export class BlockReader<Link extends { readonly cid: Cid }> {
 
   /** By the index alone. `undefined` if that knows no sound copy. */
   sizeOf(cid: Cid): number | undefined {
-    const copy = this.#blocks.findNow(blockCid(cid))?.copies[0]
+    const copy = this.#source.indexed?.(blockCid(cid))
     return copy?.isSound ? copy.size : undefined
   }
 
-  /** @throws EntryError if the block is absent or damaged; TargetError if the target fails as a whole */
+  /** @throws EntryError if the block is absent or damaged; the error of the source if that fails as a whole */
   async get(given: Cid): Promise<Uint8Array> {
     if (++this.#calls % blocksPerTurn === 0) await setImmediate()
     this.#options.signal?.throwIfAborted()
     const cid = blockCid(given)
     const inline = inlineBytes(cid)
     if (inline !== undefined) return inline
-    if (!this.#cache.has(cid)) {
-      if (this.#blocks.findNow(cid) === undefined) throw new EntryError(`the backup does not have the block ${given}`)
-      await this.#load(this.#windowFrom(cid))
-    }
+    if (!this.#cache.has(cid)) await this.#load(this.#windowFrom(cid))
+    const cached = this.#cache.get(cid)
     // One bad sector fails a whole range request, so a block that did not come is requested once more, alone.
-    const bytes = this.#cache.get(cid) ?? (await Array.fromAsync(this.#blocks.read([cid], 0, this.#options)))[0]?.bytes
-    if (!bytes) throw new EntryError(`the pack with the block ${given} is missing or cannot be read`)
+    const [block] = cached ? [{ cid, bytes: cached }] : await Array.fromAsync(this.#source.read([cid], this.#options))
+    if (block === undefined || 'kind' in block) throw new EntryError(this.#source.whyMissing(given, block))
+    const { bytes } = block
     const flaw = flawOf({ cid, bytes })
     if (flaw !== undefined) throw new EntryError(`the block ${given} is ${flaw.kind}: ${flaw.reason}`)
     return bytes
@@ -92,36 +106,42 @@ export class BlockReader<Link extends { readonly cid: Cid }> {
     const isDeep = this.#options.ahead === 'content'
     const window = new Set<Cid>()
     const waiting = this.#takeWaiting()
-    const below = [first]
+    const below: SizedLink[] = [{ cid: first }]
     for (let bytes = 0; bytes < windowBytes; bytes += overheadBytes) {
-      const cid = below.pop() ?? waiting.next().value
-      if (cid === undefined) break
-      const isNeeded = (isDeep || cid === first || !isRaw(cid)) && !window.has(cid) && !this.#cache.has(cid)
-      const block = isNeeded ? this.#blocks.findNow(cid) : undefined
-      if (block === undefined) continue
+      const link = below.pop() ?? waiting.next().value
+      if (link === undefined) break
+      const cid = blockCid(link.cid)
+      const isWanted = (isDeep || cid === first || !isRaw(cid)) && inlineBytes(cid) === undefined
+      if (!isWanted || window.has(cid) || this.#cache.has(cid)) continue
+      const block = this.#source.indexed?.(cid)
       window.add(cid)
-      bytes += block.copies[0].size
-      if (isDeep) for (const link of unpackLinks(block.links).reverse()) below.push(link)
+      bytes += block?.size ?? (link.bytes && link.bytes <= leafBytesMax ? link.bytes : guessedBytes)
+      if (isDeep) for (const cid of block?.links().toReversed() ?? []) below.push({ cid })
     }
     return [...window]
   }
 
   /** The next links on the stack, up to one that an earlier window has covered. */
-  *#takeWaiting(): Generator<Cid, undefined> {
+  *#takeWaiting(): Generator<Link, undefined> {
     for (let at = this.#stack.length - 1; ; at--) {
       const waiting = this.#stack[at]
       if (waiting === undefined || waiting.wasReadAhead) return
       waiting.wasReadAhead = true
-      yield blockCid(waiting.link.cid)
+      yield waiting.link
     }
   }
 
   async #load(cids: readonly Cid[]): Promise<void> {
     for (const cid of cids) this.#cache.set(cid, null)
     this.#cacheBytes += cids.length * overheadBytes
-    for await (const { cid, bytes } of this.#blocks.read(cids, 0, this.#options)) {
-      this.#cache.set(cid, bytes)
-      this.#cacheBytes += bytes.length
+    let loadedBytes = 0
+    for await (const block of this.#source.read(cids, this.#options)) {
+      if ('kind' in block) continue
+      this.#cache.set(block.cid, block.bytes)
+      this.#cacheBytes += block.bytes.length
+      loadedBytes += block.bytes.length
+      // Links may understate their sizes.
+      if (loadedBytes > cacheBytesMax) break
     }
     for (const [cid, bytes] of this.#cache) {
       if (this.#cacheBytes <= cacheBytesMax) break
