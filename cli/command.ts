@@ -8,7 +8,8 @@ export type Command = CommandModule<CommonOptions, CommonOptions>
 export interface Definition<Options> {
   /** Top-level commands get their name and description from `main.ts`, which lists them without loading them. */
   readonly command?: string | readonly string[]
-  readonly describe?: string
+  /** `false` leaves the command out of the help, because another one has taken its place. */
+  readonly describe?: string | false
   readonly builder?: (parser: Argv<CommonOptions>) => Argv<Options>
   readonly handler: (options: ArgumentsCamelCase<Options>) => void | Promise<void>
 }

@@ -50,8 +50,8 @@ export async function declarationsOf({ builder }: Pick<Command, 'builder'>): Pro
 }
 
 /** The name of a command, followed by its aliases. */
-export function commandNamesOf({ command = [] }: Pick<Command, 'command'>): readonly string[] {
-  return [command].flat().map(usage => usage.replace(/ .*/, ''))
+export function commandNamesOf({ command = [], aliases = [] }: Pick<Command, 'command' | 'aliases'>): readonly string[] {
+  return [command, aliases].flat().map(usage => usage.replace(/ .*/, ''))
 }
 
 /** `--replication-min`, followed by its aliases. */

@@ -50,7 +50,7 @@ async function programBlocks(program: Program, columns: number): Promise<readonl
   const { summary, groups, notes } = program
   const { options, commands } = await declarationsOf(program)
   const nameColumns = Math.max(...commands.flatMap(commandNamesOf).map(name => name.length))
-  const rowOf = (command: Command): Row => [commandNamesOf(command).join().padEnd(nameColumns), command.describe || '']
+  const rowOf = (command: Command): Row => [(commandNamesOf(command)[0] ?? '').padEnd(nameColumns), command.describe || '']
   return [
     wrapped(`${summary}\nUsage: flotilla <command> [options] (each command has its own --help)`, columns),
     ...Object.entries(groups).map(([task, members]) => list(task, members.map(rowOf), columns)),
@@ -68,10 +68,12 @@ async function commandBlocks(program: Program, path: readonly string[], columns:
     if (command === undefined) break
     own = await declarationsOf(command)
     common = common.filter(([name]) => !own.hidden.includes(name))
-    heading = [usageLineOf(names, command, own), `${command.describe}.`]
+    heading = [usageLineOf(names, command, own), command.describe ? `${command.describe}.` : '']
     names.push(commandNamesOf(command)[0] ?? word)
   }
-  const commandRows = own.commands.map((one): Row => [[...names, commandNamesOf(one).join(', ')].join(' '), one.describe || ''])
+  const commandRows = own.commands
+    .filter(({ describe }) => describe)
+    .map((one): Row => [[...names, commandNamesOf(one).join(', ')].join(' '), one.describe || ''])
   const argumentRows = own.positionals.map(([name, { describe = '' }]): Row => [name, describe])
   return [
     ...heading.map(text => wrapped(text, columns)),

@@ -89,12 +89,22 @@ export function commandLine(args: readonly string[], version: string, onHelp?: (
 
 /** All commands by task, in the order of the help. A description fits on its line there. */
 const commandGroups: Readonly<Record<string, readonly Command[]>> = {
-  Monitor: [
-    lazy('status [cid]', 'Show the status of the cluster, or of one pin on each peer', () => import('./commands/pin/status.ts')),
+  'Every day': [
+    lazy('status [cid]', 'Say whether all is well, with the cluster or with one pin', () => import('./commands/pin/status.ts')),
+    lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
+    {
+      ...lazy('ls [pin]', 'List the pins, the versions of one, or the files in it', () => import('./commands/files/ls.ts')),
+      aliases: 'list'
+    },
+    lazy('get <pin>', 'Download a pin, or a file or folder in it', () => import('./commands/files/get.ts')),
+    lazy('pin', 'Pin CIDs, and remove, edit or check pins', () => import('./commands/pin/pin.ts')),
+    lazy('trash', 'List, restore and purge removed pins', () => import('./commands/trash/trash.ts')),
+    lazy('deploy <folder>', 'Upload a site, wait for its copies, and switch its name to it', () => import('./commands/names/deploy.ts')),
+    lazy('name', 'Manage the IPNS names, domains and versions of sites', () => import('./commands/names/name.ts')),
+    lazy('backup', 'Back up content and state to a folder or S3, and restore them', () => import('./commands/backup/backup.ts')),
     lazy('health', 'List problems; the exit code is 1 if there are any', () => import('./commands/health/health.ts')),
     lazy('events', 'Show recent decisions, and problems that began or ended', () => import('./commands/health/events.ts')),
-    lazy('id', 'Show the contacted peer and its Kubo', () => import('./commands/peers/id.ts')),
-    lazy('version', 'Show the version of the contacted peer', () => import('./commands/version.ts'))
+    lazy('peers', 'List, invite, drain, balance and remove members', () => import('./commands/peers/peers.ts'))
   ],
   'Set up': [
     lazy('up', 'Run a private cluster with its own Kubos on this machine', () => import('./up/up.ts')),
@@ -102,39 +112,26 @@ const commandGroups: Readonly<Record<string, readonly Command[]>> = {
     lazy('init', 'Create the configuration and the identity of a peer', () => import('./commands/init.ts')),
     lazy('daemon', 'Run a peer until it is stopped', () => import('./daemon/daemon.ts')),
     lazy('config', 'Show and change settings for all peers at once', () => import('./commands/config.ts')),
+    lazy('token', 'Create, edit, rotate and revoke access tokens', () => import('./commands/token.ts')),
     lazy('completion <shell>', 'Print the tab completion script for bash, zsh or fish', async () => ({
       completionCommand: (await import('./completion/completion.ts')).completionOf(allCommands)
     }))
   ],
-  'Keep content': [
-    lazy('add <paths..>', 'Upload files and folders, and pin them', () => import('./commands/add/add.ts')),
-    lazy('ls [pin]', 'List the pins, the versions of one, or the files in it', () => import('./commands/files/ls.ts')),
-    lazy('get <pin>', 'Download a pin, or a file or folder in it', () => import('./commands/files/get.ts')),
-    lazy('pin', 'Add, remove, edit, list and repair pins', () => import('./commands/pin/pin.ts')),
-    lazy('trash', 'List, restore and purge removed pins', () => import('./commands/trash/trash.ts'))
-  ],
-  'Serve and share': [
-    lazy('deploy <folder>', 'Upload a site, wait for its copies, and switch its name to it', () => import('./commands/names/deploy.ts')),
-    lazy('name', 'Manage the IPNS names, domains and versions of sites', () => import('./commands/names/name.ts')),
+  'Now and then': [
+    lazy('id', 'Show the contacted peer, its version and its Kubo', () => import('./commands/peers/id.ts')),
+    lazy('ipfs', 'Run garbage collection in the Kubos of all peers', () => import('./commands/ipfs.ts')),
+    lazy('state', 'Export the pinset, or import pins from a file or another service', () => import('./state/state.ts')),
     lazy('deny', 'Take content down, and manage the deny rules', () => import('./commands/deny/deny.ts')),
     lazy('publish [name]', 'Publish a pinset, so that volunteers can hold copies', () => import('./commands/publish.ts')),
-    lazy('follow [link]', 'Hold a share of a published pinset in your own Kubo', () => import('./follow/follow.ts'))
-  ],
-  'Back up and recover': [
-    lazy('backup', 'Back up content and state to a folder or S3, and restore them', () => import('./commands/backup/backup.ts')),
-    lazy('state', 'Export the pinset, or import pins from a file or another service', () => import('./state/state.ts')),
-    lazy('recover', 'Continue with one peer after the majority is permanently lost', () => import('./commands/recover.ts'))
-  ],
-  'Manage peers and access': [
-    lazy('peers', 'List, invite, drain, balance and remove members', () => import('./commands/peers/peers.ts')),
+    lazy('follow [link]', 'Hold a share of a published pinset in your own Kubo', () => import('./follow/follow.ts')),
+    lazy('secret', 'Replace the secret of the cluster', () => import('./commands/secret.ts')),
     lazy('leave', 'Remove the contacted peer from the cluster, and stop it', () => import('./commands/peers/leave.ts')),
-    lazy('ipfs', 'Run garbage collection in the Kubos of all peers', () => import('./commands/ipfs.ts')),
-    lazy('token', 'Create, edit, rotate and revoke access tokens', () => import('./commands/token.ts')),
-    lazy('secret', 'Replace the secret of the cluster', () => import('./commands/secret.ts'))
+    lazy('recover', 'Continue with one peer after the majority is permanently lost', () => import('./commands/recover.ts'))
   ]
 }
 
-const commands = Object.values(commandGroups).flat()
+// The help leaves out `version`, because `id` shows the same. Scripts still call it.
+const commands = [...Object.values(commandGroups).flat(), lazy('version', false, () => import('./commands/version.ts'))]
 
 /** These only list, and their output can be long or endless. So they end when their reader does. */
 export const longLists: readonly string[] = [
@@ -195,7 +192,11 @@ function requirePlainNumbers(args: readonly string[], known: unknown): true {
 type ExportName<Usage extends string> = `${Usage extends `${infer Name} ${string}` ? Name : Usage}Command`
 
 /** A command whose module is loaded on first use. */
-function lazy<Usage extends string>(command: Usage, describe: string, load: () => Promise<Record<ExportName<Usage>, Command>>): Command {
+function lazy<Usage extends string>(
+  command: Usage,
+  describe: string | false,
+  load: () => Promise<Record<ExportName<Usage>, Command>>
+): Command {
   const definition = async () => (await load())[`${command.split(' ')[0]}Command` as ExportName<Usage>]
   return {
     command,

@@ -17,7 +17,7 @@ const pauseCommand = peerCommand({
   builder: parser =>
     parser
       .option('for', { type: 'string', describe: 'Length of the pause, such as 2h or 3d [default: until it is lifted]' })
-      .option('reason', { type: 'string', describe: 'Text that "flotilla status" shows' })
+      .option('reason', { type: 'string', describe: 'Text that "flotilla status --long" shows' })
       .epilogue('It stops neither "flotilla ipfs gc", nor a Kubo that runs with --enable-gc.'),
   async handler({ for: time, reason, ...options }, client) {
     const forMs = time === undefined ? undefined : parseValidity('--for', time)
@@ -34,7 +34,7 @@ const resumeCommand = peerCommand({
   builder: parser =>
     parser
       .option('all', { type: 'boolean', default: false, describe: 'Also lift the pauses that the cluster has begun by itself' })
-      .epilogue('Those pauses protect blocks without a pin, such as the uploads of the last hour. "flotilla status" lists them.'),
+      .epilogue('Those pauses protect blocks without a pin, such as the uploads of the last hour. "flotilla status --long" lists them.'),
   async handler({ all, ...options }, client) {
     const { gcPauses: before = [] } = await client.overview()
     await client.resumeAutoGc(all ? { all } : {})

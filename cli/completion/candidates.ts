@@ -43,7 +43,11 @@ export async function candidatesFor(root: Pick<Command, 'builder'>, line: string
   const last = declared.positionals.at(-1)?.[1]
   const values = valuesOf(declared.positionals[position]?.[1] ?? (last?.array ? last : undefined), typed)
   const commands =
-    position === 0 ? declared.commands.map(command => [commandNamesOf(command)[0] ?? '', command.describe || ''] as const) : []
+    position === 0
+      ? declared.commands
+          .filter(({ describe }) => describe)
+          .map(command => [commandNamesOf(command)[0] ?? '', command.describe || ''] as const)
+      : []
   return { ...values, words: [...matching(commands, typed), ...values.words] }
 }
 

@@ -40,7 +40,7 @@ export const importCommand = command({
   builder: parser =>
     parser
       .positional('path', { type: 'string', path: 'file', describe: 'File to read; - is stdin [default: stdin]' })
-      .option('file', { type: 'string', path: 'file', nargs: 1, describe: 'The same as the argument' })
+      .option('file', { type: 'string', path: 'file', nargs: 1, hidden: true })
       // In ipfs-cluster this skips the question whether to replace all pins. An import here removes none, and asks nothing.
       .option('force', { type: 'boolean', alias: 'f', hidden: true })
       .option('from', {

@@ -38,7 +38,7 @@ const sharedLengthMin = 50
 
 /** The section of each command, followed by those of its subcommands. @param firstUses the command under which each line was printed */
 async function* sectionsOf(commands: readonly Command[], above: readonly string[], firstUses: Map<string, string>): AsyncIterable<string> {
-  for (const command of commands) {
+  for (const command of commands.filter(({ describe }) => describe)) {
     const path = [...above, commandNamesOf(command)[0] ?? '']
     const help = await declarationsOf(command)
     const parameters = parametersOf(help)

@@ -111,6 +111,6 @@ describe('customers of a running cluster', () => {
       assert.deepEqual(new Set([...page.pins, ...rest.pins].map(({ cid }) => cid)), new Set([0, 1, 2].map(count => inline(`far ${count}`))))
     }
     assert.match(await flotilla('status', near), /All your pins have their copies/)
-    assert.equal(await flotilla('status --shortage short', near), '')
+    assert.equal(await flotilla('status --filter short', near), '')
   })
 })

@@ -79,7 +79,7 @@ test('kubo-nearly-full ends with the advice to keep fewer copies, if pins are on
   const advice = (await client.overview()).notes?.find(note => note.includes('most pins are on every peer')) ?? assert.fail('no advice')
 
   for (const command of ['flotilla config set', 'flotilla pin edit']) await flotilla(world, advised(advice, command))
-  assert.match(advice, /Wait until "flotilla status" counts 2 pinned copies for each pin/)
+  assert.match(advice, /Wait until "flotilla status --long" counts 2 pinned copies for each pin/)
   const status = () => flotilla(world, advised(advice, 'flotilla status'))
   await until('status counts two copies of each pin', async () => (await status()).includes('copies: 120 pinned\n'), 90_000)
   await flotilla(world, advised(advice, 'flotilla ipfs gc'))

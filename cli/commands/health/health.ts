@@ -1,4 +1,4 @@
-/** `flotilla health`: prints problems, and into a pipe nothing if there are none. Details are in `health metrics`, `alerts` and `graph`. */
+/** `flotilla health`: prints problems, and into a pipe nothing if there are none. Details are in `health metrics` and `graph`. */
 
 import { backupStatusJson } from '../../../src/api/json/backup-status.ts'
 import { problemJson } from '../../../src/api/json/problems.ts'
@@ -92,7 +92,7 @@ async function showScreen(
   const [whole, brief] = [new Screen(overview, shortage), new Screen(overview, shortage)]
   for (const screen of [whole, brief]) screen.addProblems()
   whole.addNotes(notes)
-  brief.addNoteCount(notes)
+  brief.addText(brief.noteCount(notes))
   // Advice must not push a problem off the screen.
   process.stdout.write(String(all || overview.problems.length === 0 || whole.fits() ? whole : brief))
 }

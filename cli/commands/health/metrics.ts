@@ -39,7 +39,8 @@ export const metricsCommand = peerCommand({
 
 export const alertsCommand = peerCommand({
   command: 'alerts',
-  describe: 'List peers that no longer report their metrics',
+  // The help leaves it out, because `flotilla health` names these peers too. Scripts still call it.
+  describe: false,
   async handler(options, client) {
     const alerts = await client.alerts()
     if (options.json) for (const alert of alerts) printJson(alertJson.write(alert))

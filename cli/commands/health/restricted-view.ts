@@ -39,5 +39,5 @@ function summaryOf(shortage: Shortage | null, isComplete: boolean): string {
     [unreachable, 'none that can be reached']
   ] as const
   const parts = kinds.flatMap(([count, what]) => (count === 0 ? [] : [`${count} with ${what}`]))
-  return `Copies of your ${counted(pins, 'pin')}: ${parts.join(', ')}. "flotilla status --shortage short" lists the incomplete ones.`
+  return `Copies of your ${counted(pins, 'pin')}: ${parts.join(', ')}. "flotilla status --filter short" lists the incomplete ones.`
 }

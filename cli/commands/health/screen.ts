@@ -1,10 +1,10 @@
-/** Lays out `status` and `health` on a terminal. Pipes get plain lines instead, whose form scripts rely on. */
+/** Lays out `status` and `health` for people. In a pipe, `health` and `status --long` print plain lines instead, which scripts rely on. */
 import { styleText } from 'node:util'
 import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import { adviceIn } from '../../../src/status/advice.ts'
 import { entriesOf, needsAction } from '../../../src/status/entries.ts'
 import { plural } from '../../../src/status/format.ts'
-import { summaryOf } from '../../../src/status/summary.ts'
+import { type Summary, summaryOf } from '../../../src/status/summary.ts'
 import type { Overview, Problem, Shortage } from '../../../src/types.ts'
 import { ago, wrap } from '../../output.ts'
 
@@ -16,11 +16,17 @@ export class Screen {
   readonly #overview: Overview
   readonly #columns: number
 
-  /** Begins with the headline of the dashboard. */
-  constructor(overview: Overview, shortage: Shortage | null, columns: number = process.stdout.columns || 80) {
+  /** @param headline by default that of the dashboard */
+  constructor(
+    overview: Overview,
+    shortage: Shortage | null,
+    columns: number = process.stdout.columns || 80,
+    headline?: Omit<Summary, 'tab'>
+  ) {
     this.#overview = overview
     this.#columns = columns
-    const { title, text } = summaryOf({ overview, shortage, isRestricted: false, hour: new Date().getHours(), listsAllProblems: true })
+    const { title, text } =
+      headline ?? summaryOf({ overview, shortage, isRestricted: false, hour: new Date().getHours(), listsAllProblems: true })
     const isWell = overview.problems.length === 0 && hasAllCopies(shortage, overview)
     const isUrgent = entriesOf(overview).some(({ urgency }) => urgency === 'act')
     this.#blocks.push([...this.#heading(title, ['bold', isWell ? 'green' : isUrgent ? 'red' : 'yellow']), ...wrap(text, columns)])
@@ -63,10 +69,11 @@ export class Screen {
     return this.toString().split('\n').length <= rows
   }
 
-  addNoteCount(notes: readonly string[]): void {
+  /** No sentence if there are no notes. */
+  noteCount(notes: readonly string[]): readonly string[] {
     const advice = notes.filter(adviceIn).length
     const counts = [advice > 0 && `${plural(advice, 'piece')} of advice`, notes.length > advice && plural(notes.length - advice, 'note')]
-    if (notes.length > 0) this.addText([`"flotilla health --all" shows ${counts.filter(Boolean).join(' and ')}.`])
+    return notes.length === 0 ? [] : [`"flotilla health --all" shows ${counts.filter(Boolean).join(' and ')}.`]
   }
 
   toString(): string {

@@ -38,7 +38,7 @@ function lastCount(client: CountingClient): Promise<Shortage | null> {
 export function describeShortage(shortage: Shortage | null, quote = ''): readonly string[] {
   const { short = 0, unreachable = 0, arriving = 0, neverArrived = 0 } = shortage ?? {}
   const line = (kind: ShortageKind, pins: number, what: string) =>
-    pins === 0 ? [] : [`${counted(pins, 'pin')} ${pins === 1 ? 'has' : 'have'} ${what}: ${quote}flotilla status --shortage ${kind}${quote}`]
+    pins === 0 ? [] : [`${counted(pins, 'pin')} ${pins === 1 ? 'has' : 'have'} ${what}: ${quote}flotilla status --filter ${kind}${quote}`]
   return [
     ...line('unreachable', unreachable, 'no copy that can be reached'),
     ...line('arriving', neverArrived, 'never arrived, because nobody has provided the content'),
@@ -50,5 +50,5 @@ export function describeShortage(shortage: Shortage | null, quote = ''): readonl
 /** What can fail without losing a pin, if that is known. */
 export function describeTolerance({ tolerance }: Pick<Overview, 'tolerance'>): readonly string[] {
   if (tolerance === undefined) return []
-  return [`${toleranceText(tolerance)}${hasSinglePointOfFailure(tolerance) ? ' "flotilla status --weakest" lists them.' : ''}`]
+  return [`${toleranceText(tolerance)}${hasSinglePointOfFailure(tolerance) ? ' "flotilla status --filter weakest" lists them.' : ''}`]
 }

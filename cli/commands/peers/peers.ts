@@ -61,7 +61,7 @@ const removeCommand = peerCommand({
 
 /** The removal answers without a body, as in ipfs-cluster, so the pins that it has given up are read from its event. */
 async function noteGivenUp(client: FlotillaClient, peer: PeerId): Promise<void> {
-  const listing = '"flotilla status --shortage unreachable" lists'
+  const listing = '"flotilla status --filter unreachable" lists'
   try {
     const events = await Array.fromAsync(client.events({ limit: 200 }))
     const event = events.findLast(({ text }) => text.startsWith(`without ${peer}, `))

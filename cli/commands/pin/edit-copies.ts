@@ -110,5 +110,5 @@ function* notesOf({ changed, left_of_customers: ofCustomers, left_over_limit: ov
     yield `left as before: ${counted(ofCustomers, 'request')} of customers. To change those too, add --customers or --owner`
   if (overLimit > 0) yield `left as before: ${counted(overLimit, 'request')} of customers whose tokens allow fewer copies`
   if (changed > 0 && process.stderr.isTTY)
-    yield 'The members now fetch or unpin copies. Once the count of pinned copies in "flotilla status" has settled, "flotilla ipfs gc" frees the space of unpinned ones.'
+    yield 'The members now fetch or unpin copies. Once the count of pinned copies in "flotilla status --long" has settled, "flotilla ipfs gc" frees the space of unpinned ones.'
 }

@@ -8,7 +8,6 @@ import { hasAllCopies } from '../../../src/api/json/shortage.ts'
 import type { FlotillaClient } from '../../../src/client/node-client.ts'
 import { invalid } from '../../../src/errors.ts'
 import { capacityText } from '../../../src/status/capacity.ts'
-import { formatBytes } from '../../../src/status/format.ts'
 import { counted } from '../../../src/text/counted.ts'
 import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { recordsAgeMs } from '../../../src/text/records-age.ts'
@@ -33,6 +32,7 @@ import { foundPins } from '../../pin-pages.ts'
 import { copiesOutside, outsideCopies } from '../follower-copies.ts'
 import { describeGcPauses } from '../health/gc-pauses.ts'
 import { describeHeld } from '../health/held.ts'
+import { kuboLabel, shortened, usedOf } from '../health/peer-cells.ts'
 import { type RestrictedView, restrictedView } from '../health/restricted-view.ts'
 import { describeShortage, describeTolerance, shortageOf } from '../health/shortage.ts'
 import { describeTransfers } from '../health/transfers.ts'
@@ -45,34 +45,35 @@ export const statusCommand = peerCommand({
     parser
       .positional('cid', { type: 'string', describe: 'Name or CID of a pin, to show its status on each peer' })
       .option('local', { type: 'boolean', describe: 'With a CID or --filter: show only the contacted peer' })
+      .option('long', { type: 'boolean', default: false, describe: 'Also show votes, lag, scrubs, held content and garbage collections' })
       .option('filter', {
         type: 'string',
         nargs: 1,
-        describe: 'List pins with a copy in this state: error, queued, pinning, pinned, …; separate several states by commas'
-      })
-      .option('shortage', {
-        type: 'string',
-        nargs: 1,
-        choices: shortageFilters,
         describe:
-          'List the pins that have too few copies (short), no reachable copy (unreachable), no copy yet (arriving), no peer to move to (stuck), or fewer holders than their minimum (unplaced)'
+          'List the pins with a copy in one of these states: error, queued, pinning, pinned, …, separated by commas. Or those with too few copies (short), no reachable copy (unreachable), no copy yet (arriving), no peer to move to (stuck), fewer holders than their minimum (unplaced), or copies in the fewest places (weakest)'
       })
-      .option('weakest', { type: 'boolean', describe: 'List the pins with copies in the fewest regions, and on the fewest machines' })
+      // COMPAT(0.8.0): these are values of --filter now.
+      .option('shortage', { type: 'string', nargs: 1, choices: shortageFilters, hidden: true })
+      .option('weakest', { type: 'boolean', hidden: true })
       .option('watch', { type: 'boolean', default: false, describe: 'Repeat every two seconds, until Ctrl-C' })
       .conflicts('filter', 'cid')
       .conflicts('shortage', ['cid', 'filter', 'local'])
       .conflicts('weakest', ['cid', 'filter', 'local', 'shortage'])
-      .example('$0 status', 'the peers, the number of pins in each state, and problems')
+      .example('$0 status', 'the worst problem and its remedy, the machines, and the space')
       .example('$0 status --json | jq .problems', 'problems, for a script')
       .example('$0 status --filter error', 'failed pins, with the peer and the reason')
-      .example('$0 status bafybei…', 'one pin on each peer, with errors'),
+      .example('$0 status letters', 'one pin on each peer, with errors'),
   async handler(options, client) {
     const cid = options.cid === undefined ? undefined : await namedCid(client, options.cid)
-    const filter = statusFilter(options.filter ?? '')
-    if (options.filter !== undefined && filter === undefined)
+    const shortage = options.shortage ?? shortageFilters.find(kind => kind === options.filter)
+    const weakest = options.weakest || options.filter === 'weakest'
+    const isCounted = weakest || shortage !== undefined
+    if (isCounted && options.local) throw invalid(`--filter ${options.filter} is about the whole cluster: leave out --local`)
+    const filter = isCounted ? undefined : statusFilter(options.filter ?? '')
+    if (options.filter !== undefined && filter === undefined && !isCounted)
       throw invalid('--filter is empty: expected a state such as error, or no --filter to show the whole cluster')
     for (;;) {
-      await show(client, { ...options, cid, filter })
+      await show(client, { ...options, cid, filter, shortage, weakest })
       if (!options.watch) return
       await sleep(watchMs)
       // On a terminal, the new status replaces the last one.
@@ -90,6 +91,7 @@ interface StatusQuery extends CommonOptions {
   readonly shortage?: ShortageFilter | undefined
   readonly weakest?: boolean | undefined
   readonly local?: boolean | undefined
+  readonly long: boolean
 }
 
 async function show(client: FlotillaClient, { cid, filter, shortage, weakest, ...options }: StatusQuery): Promise<void> {
@@ -107,6 +109,7 @@ async function show(client: FlotillaClient, { cid, filter, shortage, weakest, ..
     const own = await restrictedView(client, overview)
     if (own !== undefined) return showRestricted(own, options)
     if (options.json) printJson(overviewJson.write(overview))
+    else if (!options.long) await showBrief(client, overview)
     else if (process.stdout.isTTY) await showScreen(client, overview)
     else
       printLines([
@@ -164,6 +167,14 @@ const peerHeads = ['PEER', 'ROLE', 'LAG', 'USED', 'FREE', 'QUEUED', 'PINNING', '
 /** A narrow terminal lacks these columns, from the first on. */
 const optionalHeads = ['CHECKED', 'LAG', 'PINNING', 'QUEUED']
 
+async function showBrief(client: FlotillaClient, overview: Overview): Promise<void> {
+  const { briefStatus } = await import('../health/brief-status.ts')
+  const shortage = await shortageOf(client, overview)
+  if (process.stdout.isTTY) process.stdout.write(briefStatus(overview, shortage))
+  // Scripts look for this sentence, and for a problem on one line.
+  else process.stdout.write(briefStatus(overview, shortage, Number.POSITIVE_INFINITY).replace(/^All is well/, 'Nothing is wrong'))
+}
+
 async function showScreen(client: FlotillaClient, overview: Overview): Promise<void> {
   const { Screen } = await import('../health/screen.ts')
   const shortage = await shortageOf(client, overview)
@@ -184,7 +195,7 @@ async function showScreen(client: FlotillaClient, overview: Overview): Promise<v
     ...(await outsideCopies(client))
   ])
   screen.addProblems()
-  screen.addNoteCount(overview.notes ?? [])
+  screen.addText(screen.noteCount(overview.notes ?? []))
   process.stdout.write(screen.toString())
 }
 
@@ -252,18 +263,12 @@ function peerRow(peer: PeerHealth): readonly (string | number)[] {
   // The time is unknown for a peer that has not answered since the contacted one started.
   const silence = peer.silentMs > 0 ? `silent ${roughly(peer.silentMs)}` : 'silent'
   const state = peer.role === 'unreachable' ? silence : roleOf(peer)
-  const role = [state, dutyLabel(peer)].filter(Boolean).join(', ')
+  const role = [state, kuboLabel(peer), dutyLabel(peer)].filter(Boolean).join(', ')
   const { queued, pinning, pinned, failed } = peer
   // The last known counts of a silent peer would look like current ones.
   const counts = peer.role === 'unreachable' ? ['-', '-', '-', '-'] : [queued, pinning, pinned, failed]
   const checked = peer.inspectionAgeMs === null ? '-' : `${roughly(peer.inspectionAgeMs)} ago`
   return [shortened(peer.name || peer.id, 24), role, peer.lagEntries ?? '-', usedOf(peer), sizeOrDash(peer.freeBytes), ...counts, checked]
-}
-
-/** `42 % of 50 GB`, or `42 % of inodes` */
-function usedOf({ usedBytes, totalBytes, scarceResource }: PeerHealth): string {
-  if (usedBytes === undefined || !totalBytes) return '-'
-  return `${Math.round((100 * usedBytes) / totalBytes)} % of ${scarceResource === 'inodes' ? 'inodes' : formatBytes(totalBytes)}`
 }
 
 function copiesOf({ copies }: Overview): string {
@@ -311,8 +316,4 @@ function reasonOf({ error, nextAttempt }: PeerStatus): string {
 function statusLabel(one: PeerStatus): string {
   if (one.progress !== null && isFetching(one)) return `${one.status}, ${fetchedText(one.progress)}`
   return one.attemptCount > 1 ? `${one.status}, attempt ${one.attemptCount}` : one.status
-}
-
-function shortened(text: string, length: number): string {
-  return text.length <= length ? text : `${text.slice(0, length - 8)}…${text.slice(-7)}`
 }

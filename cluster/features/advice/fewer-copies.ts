@@ -19,7 +19,7 @@ export function fewerCopiesNotes({ peers, answering, reportOf }: HealthView, pin
     `"flotilla pin edit --all --rmin ${advisedCopies} --rmax ${advisedCopies}"`
   ]
   // The other holders read a whole pin before a copy is unpinned, which takes longer than a collection waits.
-  const collection = `Wait until "flotilla status" counts ${advisedCopies} pinned copies for each pin, and then run "flotilla ipfs gc".`
+  const collection = `Wait until "flotilla status --long" counts ${advisedCopies} pinned copies for each pin, and then run "flotilla ipfs gc".`
   const text = `most pins are on every peer, so another peer frees no space. To keep ${advisedCopies} copies of each pin instead, run ${steps.join(' and ')}. ${collection}`
   return [adviceNote({ subject: peerNames(filled), text })]
 }

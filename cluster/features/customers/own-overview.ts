@@ -90,7 +90,7 @@ function problemsOf({ peers, problemDetails = [] }: Overview, { count, nameProbl
   if (unreachable > 0) {
     const attributes = { about: 'unreachable', urgency: 'act', peers: ids, figures: { pins: unreachable } } as const
     const what = `${ofYours(unreachable)} no copy that can be reached`
-    add(since.unreachable, down.length > 0 ? outage : 'pins-lost-everywhere', attributes, what, list('--shortage unreachable'))
+    add(since.unreachable, down.length > 0 ? outage : 'pins-lost-everywhere', attributes, what, list('--filter unreachable'))
   }
   if (failed > 0) {
     const what = `${ofYours(failed)} a copy that failed and will be tried again`
@@ -99,7 +99,7 @@ function problemsOf({ peers, problemDetails = [] }: Overview, { count, nameProbl
   // With all peers in service, copies that are still being fetched are no problem, as for operators.
   if (down.length > 0 && short > unreachable) {
     const what = `A peer is out of service, and ${ofYours(short)} fewer copies than asked for${arriving > 0 ? `, ${arriving} of them none yet` : ''}`
-    add(since.short, outage, { urgency: 'mending', peers: ids, figures: { pins: short } }, what, list('--shortage short'))
+    add(since.short, outage, { urgency: 'mending', peers: ids, figures: { pins: short } }, what, list('--filter short'))
   }
   return problems
 }

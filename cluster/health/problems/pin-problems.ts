@@ -30,7 +30,7 @@ export function lostEverywhere(view: HealthView): readonly DetectedProblem[] {
   const advice = [
     `Restore ${them} with "flotilla backup restore TARGET --lost", or start a Kubo that still has the content`,
     `Until then, keep the old repositories and do not collect garbage`,
-    `To list ${them}, run "flotilla status --shortage unreachable"`
+    `To list ${them}, run "flotilla status --filter unreachable"`
   ]
   return [detected('pins-lost-everywhere', { urgency: 'act', peers: holders, figures: { pins: count } }, what, ...advice)]
 }
@@ -51,7 +51,7 @@ export function unreachablePins(view: HealthView): readonly DetectedProblem[] {
     'If that is impossible, start an empty Kubo there, or give the peer up with "flotilla peers rm --force NAME"',
     `Then restore ${them} with "flotilla backup restore TARGET --lost"`,
     'Until then, do not collect garbage: a former holder may still have the blocks',
-    `To list ${them}, run "flotilla status --shortage unreachable"`
+    `To list ${them}, run "flotilla status --filter unreachable"`
   ]
   return [detected('holders-unreachable', { urgency: 'act', peers: silent.map(({ id }) => id), figures: { pins: count } }, what, ...advice)]
 }
@@ -74,7 +74,7 @@ export function neverArrivedNotes(view: HealthView): readonly string[] {
   if (count === 0) return []
   const [pins, their, them] = count === 1 ? ['pin has', 'its', 'it'] : ['pins have', 'their', 'them']
   return [
-    `${count} ${pins} never arrived, because nobody has provided ${their} content (${namesOf(named, count)}): "flotilla status --shortage arriving" lists ${them}.`
+    `${count} ${pins} never arrived, because nobody has provided ${their} content (${namesOf(named, count)}): "flotilla status --filter arriving" lists ${them}.`
   ]
 }
 

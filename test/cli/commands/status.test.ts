@@ -19,11 +19,11 @@ test('"Nothing is wrong" needs a count that covers all pins and finds no copy mi
 
 test('each figure comes with the command that lists its pins', () => {
   assert.deepEqual(describeHealth(overview, { ...counted, short: 1, arriving: 1 }), [
-    '1 pin has no copy yet: flotilla status --shortage arriving'
+    '1 pin has no copy yet: flotilla status --filter arriving'
   ])
   assert.deepEqual(describeHealth({ ...overview, problems: ['b is away'] }, { ...counted, short: 5, unreachable: 2 }), [
-    '2 pins have no copy that can be reached: flotilla status --shortage unreachable',
-    '5 pins have fewer copies than asked for: flotilla status --shortage short',
+    '2 pins have no copy that can be reached: flotilla status --filter unreachable',
+    '5 pins have fewer copies than asked for: flotilla status --filter short',
     '',
     'Problems:',
     '- b is away'
