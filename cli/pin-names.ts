@@ -100,5 +100,5 @@ async function versionNamed(pins: NamedPins, text: string): Promise<Found | unde
 }
 
 function noPin(text: string): never {
-  throw refused(`"${text}" is neither a CID nor the name of a pin`)
+  throw invalid(`"${text}" is not a CID, and no pin has this name`)
 }

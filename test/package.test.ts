@@ -174,7 +174,7 @@ describe('the package', () => {
     const host = ['--host', rest]
     const cid = testCid(1)
     assert.equal(await flotilla(...host, 'pin', 'add', '--wait', cid), `${cid}  pinned by 1 peer\n`)
-    await until('its copy is counted', async () => /1 pin agreed[\s\S]*Nothing is wrong/.test(await flotilla(...host, 'status')))
+    await until('its copy is counted', async () => /1 pin agreed[\s\S]*Nothing is wrong/.test(await flotilla(...host, 'status', '--long')))
     assert.equal(JSON.parse(await flotilla(...host, 'state', 'export')).cid, cid)
     const page = await fetch(`${urlOf(socketAddressOf(rest))}/webui/app.js`)
     assert.match(page.headers.get('content-type') ?? '', /^text\/javascript/, await page.text())

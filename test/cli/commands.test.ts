@@ -192,7 +192,7 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
   const peers = [{ role: 'follower', freeBytes: 12_345_678_901 }, { role: 'leader' }, { role: 'unreachable', silentMs: 12_000 }] as const
   changeOverview(cluster, { leader: peerIds[1], term: 4, votersReached: 2, problems }, peers)
   await using server = await openTestServer(cluster)
-  const { code, out } = await runner(server.url)('status')
+  const { code, out } = await runner(server.url)('status', '--long')
   assert.equal(code, 0)
   assert.match(out, /peer-0 answers; peer-1 leads in term 4; 2 of 3 voters reached/)
   assert.match(out, /peer-0 {2}voter +0 {3}12.3 GB/)
@@ -221,7 +221,7 @@ test('a line break in what others wrote makes no line of its own, and no escape 
   assert.match(await onTerminal(server.url, 'pin', 'ls', cid), /^name {5}site\\n\\x1b\[2Kforged\\u202e\n[\s\S]*^meta {5}k\\r=site\\n/m)
   assert.equal((await run('status', cid)).out.split('\n')[0], `${cid}  ${shown}`)
   changeOverview(cluster, { problems: [`${name} does not answer`] })
-  assert.ok((await run('status')).out.endsWith(`\nProblems:\n- ${shown} does not answer\n`))
+  assert.ok((await run('status', '--long')).out.endsWith(`\nProblems:\n- ${shown} does not answer\n`))
   assert.equal((await run('health')).out, `${shown} does not answer\n`)
   const [pin, health] = [await run('pin', 'ls', '--json'), await run('health', '--json')].map(({ out }) => JSON.parse(out))
   assert.deepEqual([pin.name, pin.metadata, health.problems], [name, { 'k\r': name }, [`${name} does not answer`]])

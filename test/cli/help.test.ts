@@ -36,7 +36,9 @@ test('the help says what flotilla is, and lists each command once under a task, 
   const parser = commandLine([], '') as unknown as { getInternalMethods(): { getCommandInstance(): { getCommands(): string[] } } }
   const groups = out.split('\n\n').filter(block => /^[A-Z][a-z ]+:\n/.test(block) && !block.startsWith('Options:'))
   const listed = groups.flatMap(group => group.split('\n').slice(1)).map(line => /^ {2}([a-z]+) +[A-Z]/.exec(line)?.[1] ?? line)
-  assert.deepEqual(listed.toSorted(), parser.getInternalMethods().getCommandInstance().getCommands().toSorted())
+  const unlisted = ['list', 'version']
+  assert.deepEqual([...listed, ...unlisted].toSorted(), parser.getInternalMethods().getCommandInstance().getCommands().toSorted())
+  assert.deepEqual([groups[0]?.split('\n').length, listed.slice(0, 4)], [13, ['status', 'add', 'ls', 'get']])
 })
 
 test('the help of a command has its own options and examples first, loses no word, and fits the width', async () => {

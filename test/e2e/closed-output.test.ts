@@ -35,7 +35,7 @@ import { until } from '../support/until.ts'
 const changingNothing = [
   ...longLists,
   ...['health', 'health metrics', 'health alerts', 'health graph', 'id', 'version', 'completion', 'config ls', 'config get'],
-  ...['name ls', 'name show', 'name history', 'deny ls', 'publish ls', 'follow ls', 'backup check', 'state info'],
+  ...['get', 'name ls', 'name show', 'name history', 'deny ls', 'publish ls', 'follow ls', 'backup check', 'state info'],
   ...['peers ls', 'peers invitations', 'peers plan', 'token ls', 'token show', 'secret status']
 ]
 /** It would change the services of the machine that runs the test. */

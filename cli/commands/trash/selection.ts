@@ -117,7 +117,7 @@ async function entriesNamed(client: FlotillaClient, text: string, filter: Filter
     if (request.name === name) found.push(request)
     if (found.length === { all: namedMax, latest: 1, only: choicesMax }[versions]) break
   }
-  if (found.length === 0) throw refused(`"${text}" is neither a CID nor a name in the trash`)
+  if (found.length === 0) throw invalid(`"${text}" is not a CID, and no pin in the trash has this name`)
   if (versions !== 'only' || found.length === 1) return found.map(({ entry }) => entry)
   const choices = found.map(({ entry, createdAt }) => `--entry ${entry} (added ${formatUtc(createdAt)})`)
   throw refused(`several pins in the trash are named "${text}", so nothing was done: choose ${choices.join(', ')}`)

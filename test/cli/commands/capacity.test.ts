@@ -25,7 +25,7 @@ test('status shows the space and the estimates, health gives advice and passes, 
     (await cluster.overview()).peers.every(({ freeBytes }) => freeBytes === 30e9)
   )
 
-  const { out } = await run('status')
+  const { out } = await run('status', '--long')
   assert.match(out, /^Used on peer-1: 70 % of 100 GB$/m)
   assert.match(await onTerminal(server.url, 'status'), /^peer-1 .* 70 % of 100 GB +30\.0 GB /m)
   assert.match(out, /^About 4\d GB more fit with 2 copies\. If peer-\d fails, the others lack an estimated 22 GB to replace its copies\.$/m)

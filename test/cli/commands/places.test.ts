@@ -43,7 +43,7 @@ test('status says what can fail by the copies that exist, leaves out dead pins, 
   await says('Any one machine can fail without losing a pin, but some pins have all their copies in one region.')
   const tolerance = { machines: 1, domains: [{ tag: 'region', failures: 0 }], weakest: 1 }
   assert.deepEqual(JSON.parse((await run('status', '--json')).out).tolerance, tolerance)
-  assert.equal(JSON.parse((await run('status', '--weakest', '--json')).out).cid, testCid(3))
+  assert.equal(JSON.parse((await run('status', '--filter', 'weakest', '--json')).out).cid, testCid(3))
 
   cluster.hold(testCid(4))
   cluster.member(0).kubo.pins.set(testCid(4), { mode: 'recursive', name: '' })

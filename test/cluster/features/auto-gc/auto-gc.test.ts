@@ -107,7 +107,7 @@ test('an operator sets a pause, which status shows, and lifts it', async () => {
   const run = runner(server.url)
   assert.equal((await run('ipfs', 'gc', 'pause', '--for', '2h', '--reason', 'takeover')).code, 0)
   assert.match(
-    (await run('status')).out,
+    (await run('status', '--long')).out,
     /^Automatic garbage collection is paused until .*, because an operator has asked for it \(takeover\)\.$/m
   )
   assert.match((await run('ipfs', 'gc', 'pause', '--reason', 'a\nb')).err, /must be one line/)
