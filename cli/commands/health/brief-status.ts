@@ -44,16 +44,16 @@ function layOut(overview: Overview, shortage: Shortage | null, listed: readonly 
   return String(screen)
 }
 
-/** The problem and its remedy. The two commonest ones have long texts, which the list of problems has in full. */
-function headlineOf({ code, text, help, figures, peers: ids }: Problem, { peers }: Overview): string {
+/** The problem and its first remedy; a later one may be a last resort. The two commonest ones have long texts, which the list of problems has in full. */
+function headlineOf({ code, text, help, peers: ids }: Problem, { peers }: Overview): string {
   const own = peers.filter(({ id }) => ids.includes(id)).toSorted(byName)
   const [first] = own
   const [remedy] = help
   if (code === 'kubo-unreachable' && own.length > 0 && remedy?.text.startsWith('Start it'))
     return own.length === 1 ? `The Kubo of ${first?.name} does not answer: start it.` : `${own.length} Kubos do not answer: start them.`
-  if (code === 'peer-unreachable' && first?.role === 'unreachable' && first.duty === undefined && figures.has_stopped === undefined)
+  if (code === 'peer-unreachable' && first && !dutyLabel(first) && remedy?.text.startsWith('It catches up'))
     return `${first.name || first.id} does not answer: start flotilla there, or check its network.`
-  return [text, (help.find(({ command }) => command !== undefined) ?? remedy)?.text].filter(Boolean).join(' ')
+  return [text, remedy?.text].filter(Boolean).join(' ')
 }
 
 function rowOf(peer: PeerHealth): readonly (string | number)[] {

@@ -36,11 +36,11 @@ test('a healthy cluster of any size takes at most a dozen lines, without words o
 test('the first line has the worst problem that needs the operator, and its remedy', async () => {
   const overview = await healthy()
   const problem = { id: '', since: 0, peers: [], figures: {} }
-  const help = [{ text: 'It is old.' }, { text: 'Run "flotilla backup create".', command: 'flotilla backup create' }]
+  const help = [{ text: 'Free some space.' }, { text: 'As a last resort, remove it.', command: 'flotilla peers rm' }]
   const problemDetails = [
     { ...problem, code: 'pins-failed', urgency: 'mending', text: 'A pin is tried again.', help: [] },
-    { ...problem, code: 'kubo-full', urgency: 'act', text: 'The backup is overdue.', help }
+    { ...problem, code: 'kubo-full', urgency: 'act', text: 'A Kubo is full.', help }
   ] as const
   const [first] = linesOf({ ...overview, problemDetails, problems: problemDetails.map(({ text }) => text) })
-  assert.equal(first, 'The backup is overdue. Run "flotilla backup create".')
+  assert.equal(first, 'A Kubo is full. Free some space.')
 })

@@ -11,8 +11,8 @@ export interface Difference {
 }
 
 export interface IntendedDifference extends Difference {
-  /** An addition gives a result where there was none. A correction replaces a result that was wrong. Nothing else may change. */
-  readonly type: 'addition' | 'correction'
+  /** An addition gives a result where there was none. A correction replaces a wrong result. A change has an upgrade step. */
+  readonly type: 'addition' | 'correction' | 'change'
   readonly reason: string
 }
 

@@ -9,7 +9,7 @@ export const monitoring: Chapter = {
     run('pin add $one --wait=all'),
     // The peer counts the copies in the background.
     run('status --json', { awaits: /"problems":\[\].*"tolerance":\{"machines":2/ }),
-    run('status', { awaits: /Any 2 machines.*Nothing is wrong/s }),
+    run('status', { awaits: /^(?=.*Any 2 machines)(?=.*Nothing is wrong)/s }),
     ...textAndJson('health', { awaits: /^exit 0/ }),
     // The peers are printed as they answer. Each learns in the background that its Kubo is connected to both others.
     run('peers ls --json', { isUnordered: true, awaits: /("kubos":\["[^"]+","[^"]+"\].*){3}/s }),

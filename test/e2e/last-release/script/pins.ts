@@ -4,17 +4,20 @@ import { type Chapter, failing, pinning, rest, run, textAndJson } from '../steps
 export const uploads: Chapter = {
   title: 'uploads',
   steps: [
+    // An upload without --name is named after its file now. An empty name keeps that difference out of all later steps.
     run('add a.txt'),
     run('add a.txt --name again --json'),
-    run('add b.txt --rmin 1 --rmax 2 --meta team=web --wait=all'),
+    run('add b.txt --name= --rmin 1 --rmax 2 --meta team=web --wait=all'),
     // Which of several small files share their holders depends on timing, so these go to all members.
-    run("add 'with space.txt' empty.txt --rmin 1 --rmax 3 --meta team=web --wait=all"),
-    run('add large.bin --cid-version 1 -Q --expire-at 2090-01-01T00:00:00Z', { peer: 1 }),
+    run("add 'with space.txt' empty.txt --name= --rmin 1 --rmax 3 --meta team=web --wait=all"),
+    run('add large.bin --name= --cid-version 1 -Q --expire-at 2090-01-01T00:00:00Z', { peer: 1 }),
     run('add -r site --name site', { isUnordered: true }),
-    run('add -r -H site -Q --allocations peer-2 --rmin 1 --rmax 1'),
+    run('add -r -H site --name= -Q --allocations peer-2 --rmin 1 --rmax 1'),
     run('add -w a.txt b.txt --json'),
     run('add - --name piped', { stdin: 'from a pipe\n' }),
     run('add $sourceGatewayUrl/ipfs/$one --name fetched'),
+    ...['ls site', 'get site/index.html -o -'].map(line => run(line)),
+    ...['ls absent', 'get absent'].map(line => failing(run(line))),
     failing(run('add absent.txt')),
     failing(run('add site')),
     failing(run('add next-site/index.html --rmin 5 --rmax 5')),
