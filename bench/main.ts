@@ -12,6 +12,7 @@ const benchmarks: Readonly<Record<string, string>> = {
   joining: 'clusters of up to thirty peers',
   links: 'the time until all copies exist, on limited links',
   'many-files': 'one upload of many small files to distant members',
+  'new-version': 'an upload after a small change, on a limited link',
   repair: 'the repair after a member dies, on limited links, beside ipfs-cluster',
   'repair-scale': 'the start of a repair, the count of copies and an idle peer, with millions of pins',
   scale: 'up to a million agreed pins',

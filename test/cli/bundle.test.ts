@@ -102,7 +102,10 @@ test('id, peers ls and status CID load few files, and no code of a peer, of its 
   for (const [words, own] of [
     [['id'], 'peers/id.ts'],
     [['peers', 'ls'], 'peers/|health/transfers.ts|../config/ipv6.ts'],
-    [['status', testCid(1)], 'pin/(status|progress|requests|unpinned-hints).ts|health/(?!health.ts|brief-status.ts)|(follower-copies|publish).ts']
+    [
+      ['status', testCid(1)],
+      'pin/(status|progress|requests|unpinned-hints).ts|health/(?!health.ts|brief-status.ts)|(follower-copies|publish).ts'
+    ]
   ] as const) {
     const files = await filesLoadedBy(...words, '--host', server.url)
     assert.ok(files.length <= 20, `${words[0]} loads ${files.length} files`)

@@ -27,13 +27,18 @@ test('the newest version is meant, the longest name counts, and a name with @ co
     const { root, segments } = await namedContent(cluster, text)
     return [root, ...segments].join('/')
   }
-  assert.deepEqual(await Promise.all(['letters', 'letters/', 'letters@1/a/b', 'letters@2'].map(found)), [first, first, `${second}/a/b`, first])
+  assert.deepEqual(await Promise.all(['letters', 'letters/', 'letters@1/a/b', 'letters@2'].map(found)), [
+    first,
+    first,
+    `${second}/a/b`,
+    first
+  ])
   await cluster.pin(third, { name: 'letters/a' })
   assert.equal(await found('letters/a/b'), `${third}/b`)
   await cluster.pin(third, { name: 'letters@1' })
   assert.equal(await found('letters@1'), third)
   await assert.rejects(found('letters@3'), { message: 'there is no letters@3: "letters" has 2 versions' })
-  await assert.rejects(found(`letters/../${third}`), /has "\.\." in its path/)
+  await assert.rejects(found('letters/../a'), /has "\.\." in its path/)
 })
 
 test('the commands that take a CID take a name', async () => {
@@ -54,7 +59,7 @@ test('an ambiguous removal is refused with the choices, before anything is remov
   await cluster.pin(third, { name: 'other' })
   await using server = await openTestServer(cluster)
   const run = runner(server.url)
-  const choices = "choose letters@1 (1970-01-01 00:00:01 UTC), letters@2 (1970-01-01 00:00:02 UTC)"
+  const choices = 'choose letters@1 (1970-01-01 00:00:01 UTC), letters@2 (1970-01-01 00:00:02 UTC)'
   for (const command of ['pin rm', 'deny add --yes']) {
     const { code, err } = await run(...command.split(' '), 'other', 'letters')
     assert.deepEqual([code, err], [1, `flotilla: several pins are named "letters", so nothing was done: ${choices}\n`])

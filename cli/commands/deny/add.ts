@@ -88,7 +88,9 @@ export const denyAddCommand = peerCommand({
 /** @param client looks up the names of pins. Without it, a name is refused */
 export function reportedTargets(args: readonly string[], client?: FlotillaClient): Promise<InputItems<Cid | IpfsPath>> {
   const parseArgument = async (text: string): Promise<Cid | IpfsPath> =>
-    client && isName(text) && tryParse(() => reportedTarget(text)) === undefined ? (await onlyVersion(client, text)).cid : reportedTarget(text)
+    client && isName(text) && tryParse(() => reportedTarget(text)) === undefined
+      ? (await onlyVersion(client, text)).cid
+      : reportedTarget(text)
   return inputItems(args, { parseArgument, parseList: bytes => targetsInFile(bytes, listedTarget, listAdvice) })
 }
 

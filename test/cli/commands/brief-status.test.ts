@@ -4,9 +4,7 @@ import { test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { briefStatus } from '../../../cli/commands/health/brief-status.ts'
 import type { Overview } from '../../../src/types.ts'
-import { testCid } from '../../support/cids.ts'
 import { testCluster } from '../../support/test-cluster.ts'
-import { until } from '../../support/until.ts'
 
 const counted = { ageMs: 0, pins: 1, short: 0, unreachable: 0, arriving: 0, failed: 0 }
 const linesOf = (overview: Overview): readonly string[] =>
@@ -15,12 +13,9 @@ const linesOf = (overview: Overview): readonly string[] =>
     .split('\n')
 
 async function healthy(): Promise<Overview> {
-  const cluster = await testCluster({ peers: 3 })
-  await cluster.pin(testCid(1))
-  return until('all copies are reported', async () => {
-    const overview = await cluster.overview()
-    return overview.copies.pinned === 3 && overview.problems.length === 0 ? overview : undefined
-  })
+  const overview = await (await testCluster({ peers: 3 })).overview()
+  const peers = overview.peers.map(peer => ({ ...peer, pinned: 1 }))
+  return { ...overview, peers, pins: 1, copies: { pinned: 3 }, problems: [], problemDetails: [], tolerance: { machines: 2, domains: [] } }
 }
 
 test('a healthy cluster of any size takes at most a dozen lines, without words of consensus', async () => {
