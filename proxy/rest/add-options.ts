@@ -28,6 +28,7 @@ export interface AddOptions {
   /** Kubo's own settings decide what the query leaves open. */
   readonly usesImportSettings: boolean
   readonly isNamedAfterFiles: boolean
+  readonly hasPipeline: boolean
   readonly isWrapped: boolean
   /** Sends a line for each file when it is stored, instead of one array at the end. */
   readonly isStream: boolean
@@ -60,6 +61,11 @@ const addOptions = lazy(() =>
     'delta-peer': parsed(parsePeerId).meta({
       description: 'for a delta: the id of the member that is asked first for its blocks, see `POST /add/leaves`',
       absent: 'this peer',
+      isOurs: true
+    }),
+    pipeline: goBoolean().meta({
+      description: '`false`: no holder gets blocks while the upload arrives, which saves time if the holders have most of them',
+      absent: '`true`',
       isOurs: true
     }),
     nocopy: goBoolean().meta({ description: '`true`: Kubo refers to the files instead of copying them' }),
@@ -134,6 +140,7 @@ export function readAddOptions(query: Query): AddOptions {
     holder: given['delta-peer'],
     usesImportSettings: given['import-settings'] ?? false,
     isNamedAfterFiles: given['file-names'] ?? false,
+    hasPipeline: given.pipeline ?? true,
     isWrapped,
     isStream: given['stream-channels'] ?? true,
     // A deploy waits when it sets the name.

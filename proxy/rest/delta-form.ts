@@ -15,13 +15,26 @@ export type ReadBatch = (cids: readonly Cid[]) => Promise<(cid: Cid) => Uint8Arr
 export const batchBlocks = 32
 const batchBytes = 1 << 20
 const batchPartsMax = 1_000
+const largeBytes = 128 << 10
 
-/** @throws ClusterError `invalid`, and as `read` */
+/** Kubo gets each batch while the next is read. @throws ClusterError `invalid`, and as `read` */
 export async function* expandDelta(delta: AsyncIterable<DeltaPart>, read: ReadBatch): AsyncIterable<Buffer> {
-  for await (const parts of batchesOf(delta)) {
+  const expand = async (parts: readonly DeltaPart[]): Promise<readonly Buffer[]> => {
     const bytesOf = await read(parts.filter(part => typeof part === 'string'))
-    yield Buffer.concat(parts.map(part => (typeof part === 'string' ? contentOf(part, bytesOf(part)) : part)))
+    const pieces = parts.map(part => (typeof part === 'string' ? contentOf(part, bytesOf(part)) : part))
+    // Joining small pieces saves writes, and joining large ones would only copy them.
+    if (pieces.every(({ length }) => length < largeBytes)) return [Buffer.concat(pieces)]
+    return pieces.map(({ buffer, byteOffset, length }) => Buffer.from(buffer, byteOffset, length))
   }
+  let before: readonly Buffer[] | Promise<readonly Buffer[]> = []
+  for await (const parts of batchesOf(delta)) {
+    const next = expand(parts)
+    // It is awaited in its turn.
+    next.catch(() => {})
+    yield* await before
+    before = next
+  }
+  yield* await before
 }
 
 /**

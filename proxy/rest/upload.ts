@@ -198,7 +198,7 @@ class KuboStorage implements Disposable {
     const boundary = typeof form === 'string' ? undefined : form.boundary
     this.#boundary = boundary
     this.#formRoots = new FormRoots(boundary ?? '', options)
-    if (options.pin !== null && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
+    if (options.pin !== null && options.hasPipeline && boundary !== undefined) this.tap = tapOf(parts, call, boundary)
     if (limit === undefined) return
     this.#meter = new UploadMeter(limit, { command: options.command, chunkers: options.kubo.getAll('chunker'), boundary })
   }

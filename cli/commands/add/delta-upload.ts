@@ -46,14 +46,16 @@ export class DeltaUpload {
   /** Bytes of content that the cluster had. */
   knownBytes = 0
   /** A member that has the earlier version, if the contacted one does not. */
-  readonly holder: PeerId | undefined
+  readonly #holder: PeerId | undefined
+  /** The holders of the earlier version have most blocks. A pipeline would only make each of them read those once more. */
+  #isMostlyHeld = false
   readonly #parts: DeltaParts
   readonly #format: LeafFormat
 
   private constructor(parts: DeltaParts, format: LeafFormat, holder: PeerId | undefined) {
     this.#parts = parts
     this.#format = format
-    this.holder = holder
+    this.#holder = holder
   }
 
   /**
@@ -70,9 +72,10 @@ export class DeltaUpload {
       ])
       const [earlier] = versions.flat()
       const delta = new DeltaUpload(parts, format, earlier && (await otherHolderOf(client, earlier.cid)))
-      if (earlier !== undefined) return delta
       const samples = form.samples.flatMap(({ file, offset }) => delta.#cidOf(readPiece(file, offset, format.chunkBytes)) ?? [])
-      return (await delta.#known(samples)).size > 0 ? delta : undefined
+      const known = await delta.#known(samples)
+      delta.#isMostlyHeld = earlier !== undefined && known.size > samples.length / 2
+      return earlier !== undefined || known.size > 0 ? delta : undefined
     } catch (error) {
       // The upload itself names any fault that matters.
       if (error instanceof ClusterError) return undefined
@@ -82,6 +85,11 @@ export class DeltaUpload {
 
   get type(): string {
     return `${deltaType}; boundary=${this.#parts.form.boundary}`
+  }
+
+  /** Further options of the upload. */
+  get query(): URLSearchParams {
+    return new URLSearchParams({ ...(this.#holder && { 'delta-peer': this.#holder }), ...(this.#isMostlyHeld && { pipeline: 'false' }) })
   }
 
   bytes(): AsyncIterable<Uint8Array> {
@@ -146,7 +154,7 @@ export class DeltaUpload {
     const body = (async function* () {
       yield Buffer.from(JSON.stringify(blockCidsJson.write(cids)))
     })()
-    const call = { method: 'POST', query: queryOf({ peer: this.holder }), body } as const
+    const call = { method: 'POST', query: queryOf({ peer: this.#holder }), body } as const
     try {
       return new Set(await this.#parts.calls.document('/add/leaves', call, blockCidsJson))
     } catch (error) {

@@ -68,8 +68,7 @@ export class Upload {
     const delta = await DeltaUpload.plan({ client: this.#client, calls, form: this.#form }, { names, cidVersion: options.cidVersion })
     this.#delta = delta
     if (delta === undefined) return
-    const query = writeAddOptions(options)
-    if (delta.holder !== undefined) query.set('delta-peer', delta.holder)
+    const query = new URLSearchParams([...writeAddOptions(options), ...delta.query])
     yield* calls.send('/add', delta.bytes(), { query, type: delta.type, isLong: true, mayPause: true }, addedFileJson)
   }
 }
