@@ -15,7 +15,7 @@ export async function commandsPage(): Promise<string> {
       Object.entries(allCommands.groups).map(([task, members]) => [
         task,
         members
-          .flatMap(commandNamesOf)
+          .map(command => commandNamesOf(command)[0])
           .map(name => `[${name}](#${name})`)
           .join(', ')
       ])

@@ -27,7 +27,7 @@ test('status shows the space and the estimates, health gives advice and passes, 
 
   const { out } = await run('status', '--long')
   assert.match(out, /^Used on peer-1: 70 % of 100 GB$/m)
-  assert.match(await onTerminal(server.url, 'status'), /^peer-1 .* 70 % of 100 GB +30\.0 GB /m)
+  assert.match(await onTerminal(server.url, 'status', '--long'), /^peer-1 .* 70 % of 100 GB +30\.0 GB /m)
   assert.match(out, /^About 4\d GB more fit with 2 copies\. If peer-\d fails, the others lack an estimated 22 GB to replace its copies\.$/m)
   const { peers, capacity } = JSON.parse((await run('status', '--json')).out)
   assert.deepEqual([peers[1].used_bytes, peers[1].total_bytes, capacity.copies, capacity.missing_bytes], [70e9, 100e9, 2, 21.9e9])
