@@ -112,7 +112,7 @@ jobs:
         run: |
           echo "CLUSTER_SECRET=$(openssl rand -hex 32)" > .env
           docker compose up --build --detach --wait
-          timeout 120 sh -c 'until docker compose exec -T peer0 flotilla status | grep "3 of 3 voters"; do sleep 2; done'
+          timeout 120 sh -c 'until docker compose exec -T peer0 flotilla status --long | grep "3 of 3 voters"; do sleep 2; done'
           cid=$(curl --fail --silent --form file=@README.md 'http://127.0.0.1:9095/api/v0/add?flotilla-wait=all' | jq --raw-output .Hash)
           for kubo in kubo0 kubo1 kubo2; do docker compose exec -T "$kubo" ipfs pin ls --type=recursive "$cid"; done
       - if: failure()

@@ -254,6 +254,6 @@ describe('mistakes', () => {
     assert.equal((await fetch(`${rest}/nowhere`)).status, 404)
     const { code, said } = await flotilla(['pin', 'add', 'nonsense', '--host', rest])
     assert.equal(code, 2)
-    assert.match(said, /neither a CID nor a path/)
+    assert.match(said, /is not a CID, and no pin has this name/)
   })
 })

@@ -164,18 +164,18 @@ describe('three Kubos, and the gateway of an old host', () => {
     await client().unpin(root)
   })
 
-  test('a customer can neither read nor store blocks, and a token that may pin cannot store them', async () => {
+  test('a customer reads no blocks without a pin of its own and stores none, and a token that may pin cannot store them', async () => {
     const block = blockOf(Buffer.from('of another customer'))
     const open = async (name: string, options: object) =>
       owned.use(new FlotillaClient({ address: world.peer(0).rest, token: (await client().addToken(name, options)).token.reveal() }))
     const [customer, pinner] = [await open('ann', { prefix: 'ann/' }), await open('script', { may: 'pin' })]
     const calls = [
-      () => Array.fromAsync(customer.readBlocks([{ cid: block.cid, root: block.cid }])),
       () => Array.fromAsync(customer.findBlocks([block.cid])),
       () => customer.writeBlocks([block]),
       () => pinner.writeBlocks([block])
     ]
     for (const call of calls) await assert.rejects(call, error => isFault(error, 'unauthorized'))
+    await assert.rejects(Array.fromAsync(customer.readBlocks([{ cid: block.cid, root: block.cid }])), error => isFault(error, 'not_pinned'))
   })
 
   for (const [name, faults] of Object.entries(survivableFaults(400_000)))

@@ -12,7 +12,10 @@ const upload = 'POST /api/v0/add?replication-min=5&replication-max=5 with node.j
 /** Go escapes angle brackets in JSON. */
 const errorLine = (Message: string): string =>
   `body ${JSON.stringify({ Message, Code: 0, Type: 'error' }).replaceAll('<', '\\u003c').replaceAll('>', '\\u003e')}`
-const unnamed = ["pin {\"replication_factor_min\":-1,\"replication_factor_max\":-1,\"name\":\"\",\"mode\":\"recursive\",\"shard_size\":0,\"user_allocations\":null,\"expire_at\":\"0001-01-01T00:00:00Z\",\"metadata\":null,\"pin_update\":null,\"origins\":[],\"cid\":\"QmSUsLMLZik7u9xeGaEGNT4EJDWUR5HZm92YfW4bPwTZj6\",\"type\":\"pin\",\"allocations\":[],\"max_depth\":-1,\"reference\":null,\"timestamp\":\"<ISO time>\",\"version\":\"<index>\"}", "request {\"cid\":\"QmSUsLMLZik7u9xeGaEGNT4EJDWUR5HZm92YfW4bPwTZj6\",\"id\":\"base\",\"owner\":\"\",\"name\":\"\",\"metadata\":{},\"origins\":[],\"replication_factor_min\":-1,\"replication_factor_max\":-1,\"expire_at\":\"\",\"created\":\"<ISO time>\",\"created_by\":\"\"}"]
+const unnamed = [
+  'pin {"replication_factor_min":-1,"replication_factor_max":-1,"name":"","mode":"recursive","shard_size":0,"user_allocations":null,"expire_at":"0001-01-01T00:00:00Z","metadata":null,"pin_update":null,"origins":[],"cid":"QmSUsLMLZik7u9xeGaEGNT4EJDWUR5HZm92YfW4bPwTZj6","type":"pin","allocations":[],"max_depth":-1,"reference":null,"timestamp":"<ISO time>","version":"<index>"}',
+  'request {"cid":"QmSUsLMLZik7u9xeGaEGNT4EJDWUR5HZm92YfW4bPwTZj6","id":"base","owner":"","name":"","metadata":{},"origins":[],"replication_factor_min":-1,"replication_factor_max":-1,"expire_at":"","created":"<ISO time>","created_by":""}'
+]
 
 export const intendedDifferences: readonly IntendedDifference[] = [
   ...[
@@ -28,32 +31,54 @@ export const intendedDifferences: readonly IntendedDifference[] = [
     })
   ),
   {
-    step: "monitoring: flotilla status",
-    old: ["out peer-0 answers; peer-0 leads in term 1; 3 of 3 voters reached, 1 may fail", "out PEER  ROLE  LAG  FREE  QUEUED  PINNING  PINNED  FAILED  CHECKED", "out peer-0  leader  0  40.0 GB  0  0  1  0  <age> ago", "out peer-1  voter  0  30.0 GB  0  0  1  0  <age> ago", "out peer-2  voter  0  20.0 GB  0  0  1  0  <age> ago", "out 1 pin agreed; copies: 3 pinned", "out Used on peer-0: 0 % of 40 GB", "out Used on peer-1: 0 % of 30 GB", "out Used on peer-2: 0 % of 20 GB", "out The last scrub ended <age> ago on peer-0, <age> ago on peer-1, <age> ago on peer-2", "out ", "out Nothing is wrong."],
-    new: ["out Nothing is wrong.", "out 1 pin, and every one has the copies you asked for.", "out MACHINE  STATE  COPIES  USED             FREE", "out peer-0   up          1  0 % of 40 GB  40.0 GB", "out peer-1   up          1  0 % of 30 GB  30.0 GB", "out peer-2   up          1  0 % of 20 GB  20.0 GB"],
+    step: 'monitoring: flotilla status',
+    old: [
+      'out peer-0 answers; peer-0 leads in term 1; 3 of 3 voters reached, 1 may fail',
+      'out PEER  ROLE  LAG  FREE  QUEUED  PINNING  PINNED  FAILED  CHECKED',
+      'out peer-0  leader  0  40.0 GB  0  0  1  0  <age> ago',
+      'out peer-1  voter  0  30.0 GB  0  0  1  0  <age> ago',
+      'out peer-2  voter  0  20.0 GB  0  0  1  0  <age> ago',
+      'out 1 pin agreed; copies: 3 pinned',
+      'out Used on peer-0: 0 % of 40 GB',
+      'out Used on peer-1: 0 % of 30 GB',
+      'out Used on peer-2: 0 % of 20 GB',
+      'out The last scrub ended <age> ago on peer-0, <age> ago on peer-1, <age> ago on peer-2',
+      'out ',
+      'out Nothing is wrong.'
+    ],
+    new: [
+      'out Nothing is wrong.',
+      'out 1 pin, and every one has the copies you asked for.',
+      'out MACHINE  STATE  COPIES  USED             FREE',
+      'out peer-0   up          1  0 % of 40 GB  40.0 GB',
+      'out peer-1   up          1  0 % of 30 GB  30.0 GB',
+      'out peer-2   up          1  0 % of 20 GB  20.0 GB'
+    ],
     type: 'change',
-    reason: "The status is short, and --long prints the former one."
+    reason: 'The status is short, and --long prints the former one.'
   },
   {
-    step: "uploads: flotilla ls site",
-    old: ["exit 2"],
-    new: ["exit 0", "out        -  docs/", "out     27 B  index.html"],
+    step: 'uploads: flotilla ls site',
+    old: ['exit 2'],
+    new: ['exit 0', 'out        -  docs/', 'out     27 B  index.html'],
     type: 'addition',
-    reason: "The command is new."
+    reason: 'The command is new.'
   },
   {
-    step: "uploads: flotilla get site/index.html -o -",
-    old: ["exit 2"],
-    new: ["exit 0", "out <h1>The first version</h1>"],
+    step: 'uploads: flotilla get site/index.html -o -',
+    old: ['exit 2'],
+    new: ['exit 0', 'out <h1>The first version</h1>'],
     type: 'addition',
-    reason: "The command is new."
+    reason: 'The command is new.'
   },
   {
-    step: "pins: flotilla pin add nonsense --json",
-    old: ["out {\"error\":{\"code\":\"invalid\",\"message\":\"\\\"nonsense\\\" is neither a CID nor a path: expected bafybei…, Qm…, /ipfs/<cid>/… or /ipns/<name>\"}}"],
-    new: ["out {\"error\":{\"code\":\"invalid\",\"message\":\"\\\"nonsense\\\" is not a CID, and no pin has this name\"}}"],
+    step: 'pins: flotilla pin add nonsense --json',
+    old: [
+      'out {"error":{"code":"invalid","message":"\\"nonsense\\" is neither a CID nor a path: expected bafybei…, Qm…, /ipfs/<cid>/… or /ipns/<name>"}}'
+    ],
+    new: ['out {"error":{"code":"invalid","message":"\\"nonsense\\" is not a CID, and no pin has this name"}}'],
     type: 'correction',
-    reason: "The command also takes a name."
+    reason: 'The command also takes a name.'
   },
   {
     step: 'uploads: flotilla add a.txt',
