@@ -131,7 +131,7 @@ test('the same command continues an interrupted upload', async () => {
 })
 
 // Evidence for: Upload
-test('if a collection takes blocks that the upload has left out, all files are sent, and each is printed once', async () => {
+test('if a collection takes blocks that the upload has left out, all files are sent', async () => {
   await interruptUpload('collected')
   const onChunk = async (chunk: Buffer): Promise<void> => {
     if (chunk.includes('vnd.flotilla.delta')) for (const kubo of world.kubos) assert.equal((await kubo.call('repo/gc')).status, 200)

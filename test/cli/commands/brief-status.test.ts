@@ -15,7 +15,15 @@ const linesOf = (overview: Overview): readonly string[] =>
 async function healthy(): Promise<Overview> {
   const overview = await (await testCluster({ peers: 3 })).overview()
   const peers = overview.peers.map(peer => ({ ...peer, pinned: 1 }))
-  return { ...overview, peers, pins: 1, copies: { pinned: 3 }, problems: [], problemDetails: [], tolerance: { machines: 2, domains: [], weakest: 1 } }
+  return {
+    ...overview,
+    peers,
+    pins: 1,
+    copies: { pinned: 3 },
+    problems: [],
+    problemDetails: [],
+    tolerance: { machines: 2, domains: [], weakest: 1 }
+  }
 }
 
 test('a healthy cluster of any size takes at most a dozen lines, without words of consensus', async () => {
