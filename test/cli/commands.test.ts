@@ -192,7 +192,7 @@ test('the status screen fits into 80 columns and says what is wrong', async () =
   const peers = [{ role: 'follower', freeBytes: 12_345_678_901 }, { role: 'leader' }, { role: 'unreachable', silentMs: 12_000 }] as const
   changeOverview(cluster, { leader: peerIds[1], term: 4, votersReached: 2, problems }, peers)
   await using server = await openTestServer(cluster)
-  const { code, out } = await runner(server.url)('status')
+  const { code, out } = await runner(server.url)('status', '--long')
   assert.equal(code, 0)
   assert.match(out, /peer-0 answers; peer-1 leads in term 4; 2 of 3 voters reached/)
   assert.match(out, /peer-0 {2}voter +0 {3}12.3 GB/)
@@ -221,7 +221,7 @@ test('a line break in what others wrote makes no line of its own, and no escape 
   assert.match(await onTerminal(server.url, 'pin', 'ls', cid), /^name {5}site\\n\\x1b\[2Kforged\\u202e\n[\s\S]*^meta {5}k\\r=site\\n/m)
   assert.equal((await run('status', cid)).out.split('\n')[0], `${cid}  ${shown}`)
   changeOverview(cluster, { problems: [`${name} does not answer`] })
-  assert.ok((await run('status')).out.endsWith(`\nProblems:\n- ${shown} does not answer\n`))
+  assert.ok((await run('status', '--long')).out.endsWith(`\nProblems:\n- ${shown} does not answer\n`))
   assert.equal((await run('health')).out, `${shown} does not answer\n`)
   const [pin, health] = [await run('pin', 'ls', '--json'), await run('health', '--json')].map(({ out }) => JSON.parse(out))
   assert.deepEqual([pin.name, pin.metadata, health.problems], [name, { 'k\r': name }, [`${name} does not answer`]])
@@ -278,12 +278,12 @@ suite('a mistake in the call is exit code 2 and one sentence', () => {
     [['pin'], /^flotilla: which command\?/],
     [['state', 'export', 'pins.json'], /^flotilla: pins.json: neither a command nor an argument here, see flotilla state export --help\n$/],
     [['pin', 'add'], /^flotilla: <targets\.\.> is missing: see flotilla pin add --help\n$/],
-    [['pin', 'add', 'nope'], /^flotilla: "nope" is neither a CID nor a path/],
+    [['pin', 'add', 'QmZULkCELmmk5XNfCgTnCyFgAV'], /^flotilla: "Qm\w+" is neither a CID nor a path/],
     [['pin', 'add', '--rmin', '0', cid], /^flotilla: a replication factor is/],
     [['pin', 'add', '--meta', 'x', cid], /^flotilla: --meta takes key=value/],
     [['pin', 'add', '--expire-in', 'soon', cid], /^flotilla: "soon" is not a duration/],
     [['pin', 'add', '--wait=some', cid], /^flotilla: --wait takes one of "default", "min", "available", "all", not "some"\n$/],
-    [['status', 'nope'], /^flotilla: "nope" is not a CID/],
+    [['status', 'QmZULkCELmmk5XNfCgTnCyFgAV'], /^flotilla: "Qm\w+" is not a CID/],
     [['id', '--loud'], /^flotilla: unknown option --loud: see flotilla id --help\n$/],
     [['id', '--host', 'nope'], /^flotilla: "nope" is not a multiaddress, URL or host:port: expected text like 127.0.0.1:9094/],
     [['daemon', '--bootstrap', 'nope'], /^flotilla: "nope" is not a multiaddress/],
