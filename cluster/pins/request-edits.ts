@@ -96,7 +96,11 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   const mayPlace = service === undefined ? own.length === present.length : before === undefined
   const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null
   const kept = { ...slot, ...(old?.choice && { choice: old.choice }) }
-  const request = { ...asked(call, old, context), ...kept, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
+  const request = {
+    ...(unchanged(call, old, context) ?? asked(call, old, context)),
+    ...kept,
+    ...(bytes !== null && slot.key !== '' && { size: bytes })
+  }
   const prefix = scope?.prefix ?? context.prefixOf(request.name)
   const requests = [...(request.key === '' ? others : withRoomFor(request, { old, others, prefix })), request]
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
@@ -361,6 +365,11 @@ function isRenewal({ existing, request }: PinCall): boolean {
 
 function newKey(): string {
   return randomBytes(8).toString('hex')
+}
+
+/** The request as it is, if the call asks to keep it. Its time is new, because a rollback knows its request by that. */
+function unchanged({ existing }: PinCall, old: PinRequest | undefined, { time, wallMs }: PinContext): PinRequest | undefined {
+  return existing === 'keep' && old && !hasExpired(old, time.passedMs()) ? { ...old, created: timeOfRequest(wallMs, old) } : undefined
 }
 
 /** The options of the request. @param old the request that it replaces */

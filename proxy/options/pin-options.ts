@@ -7,7 +7,7 @@ import { invalid } from '../../src/errors.ts'
 import { parseCid, parseDuration, parseMultiaddr, tryPeerId } from '../../src/text/codec.ts'
 import { parseTime } from '../../src/text/time.ts'
 import type { Multiaddr, PeerId, PinOptions } from '../../src/types.ts'
-import { list, option, parsed, text } from './kinds.ts'
+import { list, oneOf, option, parsed, text } from './kinds.ts'
 import { lazy, type OutputOf } from './lazy-schema.ts'
 
 const configuredDefault = "the configuration's"
@@ -124,3 +124,14 @@ function origin(text: string): Multiaddr {
     throw invalid('expected each address to end with /p2p/<peer id>')
   return address
 }
+
+/** The options of the calls that may meet a request which their caller has already. */
+export const repeatedPinOptions = lazy(() =>
+  pinOptions().extend({
+    existing: oneOf(['replace', 'keep']).meta({
+      description: '`keep`: if the caller has pinned the content already, its name, copies and expiry stay as they are',
+      absent: '`replace`',
+      isOurs: true
+    })
+  })
+)

@@ -11,7 +11,7 @@ import { parseBoolean } from '../../src/text/codec.ts'
 import type { PinOptions } from '../../src/types.ts'
 import { count, option, parsed, text } from '../options/kinds.ts'
 import { lazy, type OutputOf } from '../options/lazy-schema.ts'
-import { pinOptions, pinOptionsOf } from '../options/pin-options.ts'
+import { pinOptionsOf, repeatedPinOptions } from '../options/pin-options.ts'
 import { readOptions, refuseDryRun, refuseNearMisses } from '../options/read-options.ts'
 import type { RouteDescription } from './route.ts'
 
@@ -20,7 +20,7 @@ export interface AddOptions {
   /** The query for Kubo. */
   readonly kubo: URLSearchParams
   /** `null` stores the content without a pin. */
-  readonly pin: (PinOptions & Pick<PinCall, 'staging'>) | null
+  readonly pin: (PinOptions & Pick<PinCall, 'staging' | 'existing'>) | null
   /** The body is a delta against this version of a name. */
   readonly base?: { readonly label: string; readonly number: number }
   readonly isWrapped: boolean
@@ -33,7 +33,7 @@ export interface AddOptions {
 }
 
 const addOptions = lazy(() =>
-  pinOptions().extend({
+  repeatedPinOptions().extend({
     'wrap-with-directory': goBoolean().meta({
       description: '`true`: wraps everything in a folder, and pins only that',
       absent: 'each file and folder is a pin'
@@ -114,7 +114,7 @@ export function readAddOptions(query: Query): AddOptions {
   const isWrapped = given['wrap-with-directory'] ?? false
   const isPinned = !given['no-pin']
   const common = {
-    pin: isPinned ? { ...pin, ...stagingOf(given) } : null,
+    pin: isPinned ? { ...pin, ...(given.existing && { existing: given.existing }), ...stagingOf(given) } : null,
     ...baseOf(given),
     isWrapped,
     isStream: given['stream-channels'] ?? true,

@@ -303,9 +303,9 @@ export interface PinCall extends PinOptions, RequestCall, Scoped, Abortable {
   /**
    * What the caller's existing request for the CID keeps: with `replace`, the default, nothing; with `renew`, every option that the call leaves out.
    * The expiry is not kept: without a new one the pin is permanent. A call with `request` keeps all that it leaves out, also the expiry.
-   * The table is in docs/reference/pins.md.
+   * With `keep`, the request keeps all its options, and those of the call are only for a new one. The table is in docs/reference/pins.md.
    */
-  readonly existing?: 'replace' | 'renew' | undefined
+  readonly existing?: 'replace' | 'renew' | 'keep' | undefined
   /**
    * The Kubo of the answering peer has stored the content without a pin. The peer pins it there first, and removes that pin if the call
    * fails, or when other peers hold the content. The answering peer becomes a holder, unless `userAllocations` are enough.

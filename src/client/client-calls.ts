@@ -133,7 +133,10 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
   }
 
   /** With `request`, it changes that request, which keeps the options that are not given; `expireAt: null` removes its expiry. */
-  override async pin(target: Cid | IpfsPath, { signal, ...options }: PinOptions & RequestChoice & Abortable = {}): Promise<Pin> {
+  override async pin(
+    target: Cid | IpfsPath,
+    { signal, ...options }: PinOptions & RequestChoice & Pick<PinCall, 'existing'> & Abortable = {}
+  ): Promise<Pin> {
     // Callers that use this class as a `ClusterApi` may pass all options of a `PinCall`.
     const { request, version, existing }: PinCall = options
     refuseLocal(options, [
@@ -149,6 +152,7 @@ export class ClientCalls extends DeclaredClient implements AsyncDisposable {
     ])
     if (request === undefined) refuseLocal({ existing: existing === 'renew', version }, ['existing', 'version'])
     const call: Call = { method: 'POST', query: writePinOptions(options), isRepeatable: true, signal }
+    if (existing === 'keep') call.query?.set('existing', existing)
     if (request === undefined) return this.#calls.document(`/pins${pathOf(target)}`, call, pinJson)
     if (options.pinUpdate) throw invalid('an update cannot change one request: leave out pinUpdate or request')
     if (version !== undefined) call.query?.set('version', `${version}`)

@@ -13,7 +13,7 @@ import { sendLines, sendTexts } from '../../http/reply.ts'
 import { pinFilter, pinFilterOf, statusOptions } from '../../options/filters.ts'
 import { count, flag, parsed } from '../../options/kinds.ts'
 import { lazy } from '../../options/lazy-schema.ts'
-import { pinOptions, pinOptionsOf } from '../../options/pin-options.ts'
+import { pinOptionsOf, repeatedPinOptions } from '../../options/pin-options.ts'
 import { pinQuery } from '../../options/pin-query.ts'
 import { refuseOwnerOptions } from '../../options/read-options.ts'
 import { type RestCall, type RestRoute, route } from '../route.ts'
@@ -52,12 +52,12 @@ function pinAndUnpinRoutes(
       ...common,
       ...names.pin,
       method: 'POST',
-      query: pinOptions,
+      query: repeatedPinOptions,
       errors: { 404: 'the pin in `pin-update` does not exist', 409: 'fewer peers than `replication-min` can take the pin' },
       answer: async ({ api, params, query, options: asked, signal }) => {
         refuseOwnerOptions(query, 'POST /pins/{cid}/requests/{request}')
         const target = targetOf(params)
-        const options = pinOptionsOf(asked)
+        const options = { ...pinOptionsOf(asked), ...(asked.existing && { existing: asked.existing }) }
         const pin = pinToJson(await api.pin(parseTarget(target), { ...options, signal }).catch(error => rethrowUnresolved(target, error)))
         // Preferred peers are not stored in the pin, so they are added to this response.
         return options.userAllocations ? { ...pin, user_allocations: options.userAllocations } : pin

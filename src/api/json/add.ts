@@ -14,6 +14,8 @@ export interface AddOptions extends Omit<PinOptions, 'mode' | 'pinUpdate'> {
   readonly isWrapped?: boolean | undefined
   /** Default: 0. */
   readonly cidVersion?: 0 | 1 | undefined
+  /** With `keep`, content that the caller has pinned already keeps its name, copies and expiry. Default: `replace`. */
+  readonly existing?: 'replace' | 'keep' | undefined
   /** When the upload succeeds. By default that is when it survives the loss of any one machine; `committed` waits for no copy. */
   readonly wait?: ReturnLevel | undefined
   /** Twice a second while the peer waits for copies, adds an item with their progress. */
@@ -54,11 +56,12 @@ component(addedFileJson, 'Added', 'A file or a folder of an upload.', {
   copies: 'with `copy-progress`: the progress of the copies of this root'
 })
 
-export function writeAddOptions({ isWrapped, cidVersion, wait, showsCopies, staging, ...pin }: AddOptions): URLSearchParams {
+export function writeAddOptions({ isWrapped, cidVersion, existing, wait, showsCopies, staging, ...pin }: AddOptions): URLSearchParams {
   const own = queryOf({
     'stream-channels': true,
     'wrap-with-directory': isWrapped,
     'cid-version': cidVersion,
+    existing,
     wait,
     'copy-progress': showsCopies
   })

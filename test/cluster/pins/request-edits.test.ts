@@ -41,6 +41,16 @@ test('a renewed pin keeps what the options leave out, but not its expiry', () =>
   assert.deepEqual(optionsOf(after(old, { existing: 'renew', ...given })), { ...kept, ...given })
 })
 
+test('with "keep", the options of a call are only for a new request, or one that has expired', () => {
+  const call = { existing: 'keep', name: 'new', expireAt: 9_000, ...copies(1) } as const
+  const asNew = { ...kept, name: 'new', metadata: {}, expireAt: 9_000, ...copies(1) }
+  assert.deepEqual(optionsOf(after(old, call)), optionsOf(old))
+  assert.deepEqual(optionsOf(after(old, { existing: 'keep' })), optionsOf(old))
+  assert.deepEqual(optionsOf(after(undefined, call)), asNew)
+  assert.deepEqual(optionsOf(after({ ...old, expireAt: 500 }, call)), asNew)
+  assert.deepEqual(namesOf(requestsOf(after(old, { ...call, scope: a }))), ['a/new', 'old'])
+})
+
 test('a renewal in the same millisecond gets another time, by which a rollback tells it from its own request', () => {
   const first = after(undefined, {})
   wallMs--
