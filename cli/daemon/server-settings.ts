@@ -1,6 +1,6 @@
 /** Converts the configuration to the settings of the HTTP servers. */
 import { hostname } from 'node:os'
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import type { openServers } from '../../proxy/servers.ts'
 import { authorizationOf } from '../../src/secret.ts'
 import { parseMultiaddr } from '../../src/text/codec.ts'
@@ -46,6 +46,7 @@ export function serverSettings(config: Config, folder: string): ServerSettings {
       ...apiSettings(restapi, { folder, hostNames, closeTimeoutMs }),
       isTokenRequired,
       trustedNetworks,
+      originsFile: join(folder, 'dashboard-origins.json'),
       kubo: {
         node: ipfshttp.nodeMultiaddress,
         authorization: flotilla.kuboAuthorization && authorizationOf(flotilla.kuboAuthorization.reveal()),

@@ -10,8 +10,8 @@ import { type PageFileName, PageFiles, pageTypes } from './page-files.ts'
 
 /** The path of the page, also for ipfs-cluster's and Kubo's users. */
 const home = '/webui'
-/** How long a page load waits for the origins of the other members. */
-const membersWaitMs = 300
+/** How long a page load waits for the origins of the other members. A page that is sent without them can never fail over. */
+const membersWaitMs = { known: 300, unknown: 2_000 }
 
 /** Paths that need no password. */
 export const pagePaths: readonly string[] = [home, ...Object.keys(pageTypes).map(name => `${home}/${name}`)]
@@ -55,7 +55,8 @@ export function addDashboard(app: FastifyInstance, { log, members }: { readonly 
   const sendPage = async (reply: FastifyReply) => {
     const file = fileIn(reply.request.raw.url)
     if (file !== undefined) return send(file, reply)
-    await Promise.race([members.refresh(), new Promise(resolve => setTimeout(resolve, membersWaitMs).unref())])
+    const waitMs = membersWaitMs[members.origins.length > 1 ? 'known' : 'unknown']
+    await Promise.race([members.refresh(), new Promise(resolve => setTimeout(resolve, waitMs).unref())])
     await send('index.html', reply, pageHeaders(members.origins))
   }
   // For clients of ipfs-cluster there is no such route.

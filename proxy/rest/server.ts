@@ -17,6 +17,8 @@ import type { UploadRelayParts } from './upload-relay.ts'
 export interface RestSettings extends ApiServerSettings {
   /** The Kubo for uploads. */
   readonly kubo: KuboSettings
+  /** Keeps the origins of the members' dashboards across restarts. */
+  readonly originsFile: string | null
 }
 
 export interface RestParts extends ApiServerParts {
@@ -40,9 +42,10 @@ const service = {
 } as const
 
 /** @throws ClusterError `cannot_start` if it cannot listen. Nothing is left open then. */
-export function openRestServer(parts: RestParts, settings: RestSettings): Promise<OpenServer> {
+export async function openRestServer(parts: RestParts, settings: RestSettings): Promise<OpenServer> {
   const { api, access, uploads, failover, log, canTakePins } = parts
-  const members = new MemberPages({ api }, settings)
+  const members = new MemberPages({ api, log }, settings)
+  await members.load()
   return openApiServer({ ...parts, isOfMember: origin => members.has(origin) }, service, settings, (app, callers) => {
     addDashboard(app, { log, members })
     addRoutes(app, { api, callers, canTakePins })

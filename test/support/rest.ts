@@ -23,6 +23,7 @@ export const restSettings: RestSettings = {
   readHeaderTimeoutMs: 5_000,
   idleTimeoutMs: 120_000,
   closeTimeoutMs: 1_000,
+  originsFile: null,
   // Tests of uploads name a Kubo of their own.
   kubo: { node: '/unix/nonexistent/kubo.sock', authorization: null, pinTimeoutMs: 120_000 }
 }
