@@ -56,12 +56,12 @@ const interfaces: Record<string, (upload: Upload) => Promise<unknown>> = {
     const chooser = page.waitForEvent('filechooser')
     await page.getByRole('button', { name: 'Files', exact: true }).click()
     await (await chooser).setFiles(upload.file)
-    const failure = page.locator('.alarm.reason')
+    const failure = page.locator('.uploads .reason')
     await failure
-      .or(page.locator(`.row[data-key] a[href="#/pins/${upload.cid}"]`, { hasText: 'upload.bin' }))
+      .or(page.locator(`.uploads a[href="#/pins/${upload.cid}"]`, { hasText: 'upload.bin' }))
       .first()
       .waitFor({ timeout: 120_000 })
-    if (await failure.isVisible()) throw new Error(String(await failure.getAttribute('title')))
+    if (await failure.isVisible()) throw new Error(await failure.innerText())
   }
 }
 

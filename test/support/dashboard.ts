@@ -1,4 +1,4 @@
-/** The dashboard in a real browser, in front of a peer of `test-cluster.ts`. */
+/** The dashboard in a real browser, in front of a peer of `test-cluster.ts` or of real daemons. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import type { Browser, Page } from 'playwright-core'
@@ -17,17 +17,24 @@ export const skipAxe = axe === undefined && 'axe-core is not installed: run "npm
 /** Names that lead to this machine. The browser does not know that, so it sends them no `Sec-Fetch-Site` by plain HTTP. */
 const proxyNames = ['nas.local', 'unlisted.example']
 
-export class Dashboard implements AsyncDisposable {
+export const widths = { desktop: { width: 1_280, height: 800 }, phone: { width: 390, height: 780 } } as const
+
+interface TabOptions {
+  readonly width: keyof typeof widths
+  readonly login?: string | undefined
+}
+
+/** One tab with the dashboard of the peer at `url`. */
+export class DashboardTab {
   readonly page: Page
-  readonly server: TestServer
+  readonly url: string
   /** Errors of scripts, and what the policy of the page has refused. */
   readonly errors: string[] = []
-  readonly #browser: Browser
 
-  private constructor(browser: Browser, page: Page, server: TestServer) {
-    this.#browser = browser
+  constructor(page: Page, url: string) {
     this.page = page
-    this.server = server
+    this.url = url
+    page.setDefaultTimeout(30_000)
     page.on('pageerror', ({ message }) => this.errors.push(message))
     // The browser also notes each answer that is an error.
     page.on('console', message => {
@@ -35,24 +42,25 @@ export class Dashboard implements AsyncDisposable {
     })
   }
 
-  static async open(peer: Peer, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
-    const server = await openTestServer(peer, settings)
-    const browser = await launchChromium(program ?? '', proxyNames)
-    // An animation would be drawn sixty times a second.
-    const context = await browser.newContext({ viewport: { width: 1_280, height: 800 }, reducedMotion: 'reduce' })
-    // Nothing but this machine is asked, whatever addresses a test makes up.
-    await context.route(
-      url => url.hostname !== '127.0.0.1' && !proxyNames.includes(url.hostname),
-      route => route.abort()
-    )
-    const page = await context.newPage()
-    page.setDefaultTimeout(30_000)
-    return new Dashboard(browser, page, server)
+  /** Opens the dashboard in a new tab that shares nothing with others. @param login as if the user had signed in with it */
+  static async inNewContext(browser: Browser, url: string, { width, login }: TabOptions): Promise<DashboardTab & AsyncDisposable> {
+    const context = await browser.newContext({ viewport: widths[width], reducedMotion: 'reduce' })
+    const tab = new DashboardTab(await context.newPage(), url)
+    if (login !== undefined) {
+      await tab.page.goto(`${url}/webui/icon.svg`)
+      await tab.page.evaluate(`sessionStorage.setItem('flotilla-login ${url}', '${login}')`)
+    }
+    return Object.assign(tab, { [Symbol.asyncDispose]: () => context.close() })
+  }
+
+  /** The text that is shown, without what the style sheet hides. */
+  text(): Promise<string> {
+    return this.page.locator('body').innerText()
   }
 
   /** @param route such as `pins?q=a` */
   async goTo(route = ''): Promise<void> {
-    await this.page.goto(`${this.server.url}/#/${route}`)
+    await this.page.goto(`${this.url}/#/${route}`)
   }
 
   /** Waits until this text is seen. */
@@ -73,11 +81,40 @@ export class Dashboard implements AsyncDisposable {
   }
 
   /** Drops a file with this text. */
-  async drop(name: string, text: string): Promise<void> {
-    const dataTransfer = await this.page.evaluateHandle(
-      `(() => { const all = new DataTransfer(); all.items.add(new File([${JSON.stringify(text)}], ${JSON.stringify(name)})); return all })()`
-    )
+  drop(name: string, text: string): Promise<void> {
+    return this.dropAll([[name, text]])
+  }
+
+  /** Drops several files at once. Each has its text `times` times. */
+  async dropAll(files: readonly (readonly [name: string, text: string, times?: number])[]): Promise<void> {
+    const added = `for (const [name, text, times = 1] of ${JSON.stringify(files)}) all.items.add(new File([text.repeat(times)], name))`
+    const dataTransfer = await this.page.evaluateHandle(`(() => { const all = new DataTransfer(); ${added}; return all })()`)
     await this.page.dispatchEvent('body', 'drop', { dataTransfer })
+  }
+}
+
+/** A browser with one tab, and a REST server for it. */
+export class Dashboard extends DashboardTab implements AsyncDisposable {
+  readonly server: TestServer
+  readonly #browser: Browser
+
+  private constructor(browser: Browser, page: Page, server: TestServer) {
+    super(page, server.url)
+    this.#browser = browser
+    this.server = server
+  }
+
+  static async open(peer: Peer, settings: Parameters<typeof openTestServer>[1] = {}): Promise<Dashboard> {
+    const server = await openTestServer(peer, settings)
+    const browser = await launchChromium(program ?? '', proxyNames)
+    // An animation would be drawn sixty times a second.
+    const context = await browser.newContext({ viewport: widths.desktop, reducedMotion: 'reduce' })
+    // Nothing but this machine is asked, whatever addresses a test makes up.
+    await context.route(
+      url => url.hostname !== '127.0.0.1' && !proxyNames.includes(url.hostname),
+      route => route.abort()
+    )
+    return new Dashboard(browser, await context.newPage(), server)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

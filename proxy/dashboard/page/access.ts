@@ -1,15 +1,15 @@
 /** The Access page: the tokens, and what each customer uses of their limits. */
 
 import type { ListedToken } from '../../../src/api/customers.ts'
-import { messageOf } from '../../../src/errors.ts'
 import { dayMs, durationInWords, formatCount, formatDateTime, plural, sanitize, timeAgo } from '../../../src/status/format.ts'
 import { actionButton, asSentence, pageHeader, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
-import { type Page, poll } from './page.ts'
+import type { Page } from './page.ts'
 import { pageClient } from './page-client.ts'
 import { shortList } from './short-list.ts'
-import { changeTokenDialog, removeCustomerDialog, revoke, rightLabels, rotateDialog, tokenDialog } from './token-dialogs.ts'
+import { Query, store } from './store.ts'
+import { changeTokenDialog, removeCustomerDialog, revokeDialog, rightLabels, rotateDialog, tokenDialog } from './token-dialogs.ts'
 import { isAtLimit, usageMeters } from './usage.ts'
 
 const pollMs = 30_000
@@ -17,41 +17,25 @@ const pollMs = 30_000
 const unusedMs = 180 * dayMs
 
 export function accessPage(): Page {
-  let tokens: readonly ListedToken[] | undefined
-  let failure = ''
-  const read = async () => {
-    try {
-      tokens = await live.client.tokens()
-      failure = ''
-    } catch (error) {
-      failure = asSentence(sanitize(messageOf(error), 600))
-    }
-    live.onChange()
-  }
+  const tokens = new Query({ intervalMs: pollMs, read: signal => live.client.tokens({ signal }) })
   let allowsAnonymous = false
   const probeWithoutLogin = async () => {
     allowsAnonymous = (await pageClient().caller()).name === ''
-    live.onChange()
+    store.onChange()
   }
   // A protected peer refuses this request.
   probeWithoutLogin().catch(() => {})
-  const end = poll(pollMs, read)
   const list = shortList<ListedToken>({
     label: 'Find a token by name or prefix',
     pageSize: 50,
     textOf: ({ name, prefix }) => `${name} ${prefix}`,
-    draw: shown => {
-      const rows = shown.map(token => rowOf(token, () => void read()))
-      return [warningsOf(shown), table(['Name', 'Rights', 'Usage', 'Expires', ''], rows, 'tokens')]
-    }
+    draw: shown => [warningsOf(shown), table(['Name', 'Rights', 'Usage', 'Expires', ''], shown.map(rowOf), 'tokens')]
   })
-  const add = actionButton('New token', () => tokenDialog(() => void read()), 'primary')
   const purpose =
     'A token gives a program or a person access through any peer. One with a prefix is a customer, who sees only their own pins.'
   return {
-    end,
     draw: () => [
-      pageHeader(titleOf(tokens), failure || purpose, add),
+      pageHeader(titleOf(tokens.value), purpose, actionButton('New token', tokenDialog, 'primary')),
       h(
         allowsAnonymous ? 'p.notice' : 'p.muted',
         allowsAnonymous && h('b', 'This peer also accepts requests without a token, with full rights and no limits. '),
@@ -59,7 +43,7 @@ export function accessPage(): Page {
         h('code', 'flotilla.require_token'),
         '.'
       ),
-      tokens !== undefined && tokens.length > 0 && list(tokens.toSorted((one, other) => urgencyOf(other) - urgencyOf(one)))
+      !!tokens.value?.length && list(tokens.value.toSorted((one, other) => urgencyOf(other) - urgencyOf(one)))
     ]
   }
 }
@@ -89,18 +73,18 @@ function titleOf(tokens: readonly ListedToken[] | undefined): Child {
   return `${parts.filter(Boolean).join(', ')}.`
 }
 
-function rowOf(token: ListedToken, onChange: () => void): TableRow {
+function rowOf(token: ListedToken): TableRow {
   const { name, may, prefix, createdAt, createdBy, expireAt, isExpired, lastUsedAt, copiesMax, graceUntil, isRemoving } = token
   const shownName = sanitize(name, 100)
-  const action = (text: string, run: (token: ListedToken, onChange: () => void) => unknown, label = `${text} ${shownName}`) =>
-    actionButton(text, () => run(token, onChange), '', label)
+  const action = (text: string, run: (token: ListedToken) => void, label = `${text} ${shownName}`) =>
+    actionButton(text, () => run(token), '', label)
   const expiry = isExpired ? h('span.alarm', 'expired') : expireAt === null ? 'never' : `in ${durationInWords(expireAt - Date.now())}`
   const actions = isRemoving
     ? action('Finish removal…', removeCustomerDialog)
     : [
         action('Change…', changeTokenDialog),
         action('Rotate…', rotateDialog),
-        prefix === '' ? action('Revoke', revoke, `Revoke the token ${shownName}`) : action('Remove…', removeCustomerDialog)
+        prefix === '' ? action('Revoke…', revokeDialog, `Revoke… the token ${shownName}`) : action('Remove…', removeCustomerDialog)
       ]
   return {
     key: name,

@@ -1,35 +1,20 @@
-/** Adds files, folders, CIDs and links, and tracks the copies of the new pins. */
+/** Adds files, folders, CIDs and links. */
 
+import { underPrefix } from '../../../src/api/customers.ts'
 import type { FileToAdd } from '../../../src/client/client-calls.ts'
 import { messageOf } from '../../../src/errors.ts'
-import { plural, sanitize } from '../../../src/status/format.ts'
+import { formatBytes, formatDate, fraction, plural, sanitize, shortId, someNames } from '../../../src/status/format.ts'
 import { typedTarget } from '../../../src/text/typed-cid.ts'
-import type { Cid, IpfsPath, PeerId, PeerStatus, PinOptions } from '../../../src/types.ts'
-import { asSentence, button, dialogFooter, errorLine, labelledField, openDialog, toast, tryChange } from './components.ts'
+import type { Cid, IpfsPath, OwnedRequest, PinOptions } from '../../../src/types.ts'
+import { actionButton, asSentence, button, dialogFooter, errorLine, labelledField, openDialog, toast, tryChange } from './components.ts'
 import { h } from './dom.ts'
 import { live } from './live.ts'
-import { type PinFields, pinFields } from './pin-fields.ts'
-import { type Copies, knownSizes, summarizePin } from './pin-summary.ts'
+import { isOwn } from './owners.ts'
+import { pinFields } from './pin-fields.ts'
+import { describeCopies } from './request-list.ts'
+import { type Outcome, startUpload } from './uploads.ts'
 
 export const publicText = 'Content is public: anyone who has its CID can read it.'
-
-/** A pin that was added in this tab, or is being uploaded. */
-export interface RecentPin {
-  /** Identifies its row. */
-  readonly key: number
-  readonly name: string
-  /** An upload gets it once it has enough copies. */
-  cid: Cid | undefined
-  size: number | undefined
-  /** The fraction of the upload that has been sent. 1 for content that is on IPFS already. */
-  sent: number
-  copies: Copies
-  /** Why it has failed; empty if it has not. */
-  failure: string
-  /** Paths of the hidden files and folders that were left out. */
-  readonly hidden: readonly string[]
-  readonly stop: AbortController
-}
 
 /** What was dropped or chosen. */
 export interface Selection {
@@ -38,143 +23,85 @@ export interface Selection {
   readonly hidden: string[]
 }
 
-/** The newest first. */
-export let recentPins: readonly RecentPin[] = []
+/** A new request expires at the time that was asked for, give or take this. */
+const expiryToleranceMs = 60_000
 
-const uploadsMax = 2
-const pollMs = 1_000
-/** A complete pin stays at the top of the list for this long. */
-const keepCompleteMs = 60_000
-/** Poll interval while the feed reports the copies. */
-const pollWithFeedMs = 15_000
-/** CIDs in one status request. */
-const statusBatchMax = 40
-
-const uploadQueue: (() => Promise<void>)[] = []
-let uploading = 0
-let lastKey = 0
-
-export function dismiss(recent: RecentPin): void {
-  recent.stop.abort(new Error('stopped'))
-  recentPins = recentPins.filter(one => one !== recent)
-  live.onChange()
-}
+/** Takes dropped files while the dialog is open, so that they get its options. */
+export let dropOnDialog: ((transfer: DataTransfer) => Promise<void>) | undefined
 
 /** Makes a pin of each file and of each folder. */
 export function addFiles({ files, hidden }: Selection, options: PinOptions = {}): void {
   const groups = Map.groupBy(files, file => (file.path.includes('/') ? file.path.slice(0, file.path.indexOf('/')) : file))
+  const skipped = (paths: readonly string[]) =>
+    paths.length > 0 ? `${plural(paths.length, 'hidden file')} skipped: ${someNames(paths)}.` : ''
   for (const [top, group] of groups) {
-    const recent = addRecentPin(typeof top === 'string' ? top : top.path, {
-      sent: 0,
-      hidden: typeof top === 'string' ? hidden.filter(path => path.startsWith(`${top}/`)) : []
-    })
-    uploadQueue.push(() => upload(recent, group, options))
-  }
-  startUploads()
-  if (groups.size > 0) location.hash = '#/pins'
-  if (hidden.length === 0) return
-  const named = hidden.slice(0, 3).map(path => sanitize(path, 40))
-  const skipped = `${plural(hidden.length, 'hidden file')} skipped: ${named.join(', ')}${hidden.length > 3 ? ', …' : ''}`
-  toast(`${groups.size === 0 ? 'Nothing was added. ' : ''}${skipped}. “Add files or a CID” can include them.`)
-}
-
-function startUploads(): void {
-  while (uploading < uploadsMax) {
-    const work = uploadQueue.shift()
-    if (work === undefined) return
-    uploading++
-    void work().finally(() => {
-      uploading--
-      startUploads()
+    const own = typeof top === 'string' ? top : top.path
+    const name = options.name === undefined ? own : groups.size > 1 ? `${options.name}: ${own}` : options.name
+    startUpload({
+      title: name,
+      note: skipped(hidden.filter(path => path.startsWith(`${own}/`))),
+      async run(signal, show) {
+        const added = await live.client.upload(group, {
+          ...options,
+          name,
+          existing: 'keep',
+          signal,
+          onProgress: ({ sentBytes: sent, totalBytes: total }) =>
+            show(sent < total ? `Uploading: ${formatBytes(sent)} of ${formatBytes(total)}` : 'Making copies', fraction(sent, total))
+        })
+        const cid = added.findLast(file => file.cid !== null && !file.name.includes('/'))?.cid
+        if (!cid) throw new Error('the peer has named no CID for it')
+        return outcomeOf(cid, { ...options, name })
+      }
     })
   }
+  const empty = hidden.filter(path => !groups.has(path.slice(0, path.indexOf('/'))))
+  if (groups.size === 0 || empty.length > 0)
+    toast(`A folder without files was not added. ${skipped(empty)}`, undefined, { isLasting: true })
+  if (groups.size > 0) showPins()
 }
 
-async function upload(recent: RecentPin, files: readonly FileToAdd[], options: PinOptions): Promise<void> {
-  const { signal } = recent.stop
-  if (signal.aborted) return
-  const onProgress = ({ sentBytes, totalBytes }: { readonly sentBytes: number; readonly totalBytes: number }) => {
-    recent.sent = sentBytes / totalBytes
-    live.onChange()
+function addTargets(targets: readonly (Cid | IpfsPath)[], options: PinOptions): void {
+  for (const target of targets)
+    startUpload({
+      title: (targets.length === 1 && options.name) || (target.startsWith('/') ? target : shortId(target)),
+      run: async signal => outcomeOf((await live.client.pin(target, { ...options, existing: 'keep', signal })).cid, options)
+    })
+  showPins()
+}
+
+/** Another page would close a dialog, which may show a secret for the only time. */
+function showPins(): void {
+  if (!document.querySelector('dialog[open]')) location.hash = '#/pins'
+}
+
+/** Content that was pinned already keeps its options. If other ones were asked for, the user decides. */
+async function outcomeOf(cid: Cid, asked: PinOptions): Promise<Outcome> {
+  const requests = await live.client.requests(cid, { consistency: 'linearizable' }).catch(() => [])
+  const name = asked.name === undefined ? undefined : underPrefix(live.caller?.prefix ?? '', asked.name)
+  const request = requests.find(one => isOwn(one) && one.name === name) ?? requests.find(isOwn)
+  // A name under the prefix of a customer has made a request of that customer.
+  if (request === undefined || requests.some(one => !isOwn(one) && one.name === name) || isAsAsked(request, name, asked)) return { cid }
+  const change = async () => {
+    const expiry = asked.expireInMs === undefined && { expireAt: null }
+    if (await tryChange(() => live.client.pin(cid, { ...asked, ...expiry, request: request.id }))) outcome.question = undefined
   }
-  try {
-    const added = await live.client.upload(files, { name: recent.name, ...options, onProgress, signal })
-    const root = added.findLast(file => file.cid !== null && !file.name.includes('/'))
-    recent.cid = root?.cid ?? undefined
-    recent.size = root?.size ?? undefined
-    if (root?.cid && root.size !== null) knownSizes.set(root.cid, root.size)
-    live.refresh()
-  } catch (error) {
-    if (signal.aborted) return
-    recent.failure = asSentence(messageOf(error))
+  const expiry = request.expireAt === null ? 'never' : formatDate(request.expireAt)
+  const kept = `“${sanitize(request.name)}” (copies: ${describeCopies(request)}; expires: ${expiry})`
+  const outcome: Outcome = {
+    cid,
+    question: () => [
+      h('bdi', `The same content was pinned already as ${kept}. That pin is unchanged. `),
+      actionButton('Use the new name and options', () => void change())
+    ]
   }
-  live.onChange()
+  return outcome
 }
 
-function addRecentPin(name: string, known: Partial<Pick<RecentPin, 'cid' | 'sent' | 'hidden'>>): RecentPin {
-  const recent: RecentPin = {
-    key: ++lastKey,
-    name,
-    cid: undefined,
-    size: undefined,
-    sent: 1,
-    copies: new Map(),
-    failure: '',
-    hidden: [],
-    stop: new AbortController(),
-    ...known
-  }
-  // Adding the same content again updates its pin, so it gets no second row.
-  recentPins = [recent, ...recentPins.filter(({ cid }) => cid === undefined || cid !== known.cid)]
-  trackCopies()
-  return recent
-}
-
-let timer: ReturnType<typeof setInterval> | undefined
-
-/** Polls the copies of the recent pins for as long as their rows are shown. */
-function trackCopies(): void {
-  let isPolling = false
-  let polledAtMs = 0
-  let polledCids = ''
-  timer ??= setInterval(async () => {
-    // Complete pins too: their rows must not go on saying "Safe" after a holder has failed.
-    const tracked = recentPins.filter(({ failure }) => failure === '')
-    if (tracked.length === 0) {
-      clearInterval(timer)
-      timer = undefined
-    }
-    const incompleteFirst = tracked.toSorted((one, other) => Number(isComplete(one.copies)) - Number(isComplete(other.copies)))
-    const cids = incompleteFirst.flatMap(({ cid }) => cid ?? []).slice(0, statusBatchMax)
-    live.watch(trackCopies, cids, onCopyChange)
-    const isFresh = live.hasFeed && polledCids === cids.join() && Date.now() - polledAtMs < pollWithFeedMs
-    if (cids.length === 0 || document.hidden || isPolling || isFresh) return
-    isPolling = true
-    polledAtMs = Date.now()
-    polledCids = cids.join()
-    try {
-      for await (const { cid, peers } of live.client.statuses({ cids }))
-        for (const recent of recentPins) if (recent.cid === cid) setCopies(recent, peers)
-      live.onChange()
-    } catch {
-      // Retried at the next poll.
-    } finally {
-      isPolling = false
-    }
-  }, pollMs)
-}
-
-const isComplete = (copies: Copies) => summarizePin(copies).kind === 'complete'
-
-function onCopyChange(cid: Cid, peer: PeerId, copy: PeerStatus): void {
-  for (const recent of recentPins) if (recent.cid === cid) setCopies(recent, new Map([...recent.copies, [peer, copy]]))
-}
-
-function setCopies(recent: RecentPin, copies: Copies): void {
-  // After that it is an ordinary row of the list.
-  if (isComplete(copies) && !isComplete(recent.copies)) setTimeout(() => dismiss(recent), keepCompleteMs)
-  recent.copies = copies
-  recent.size ??= [...copies.values()].map(({ progress }) => progress?.size).find(size => size !== undefined)
+function isAsAsked(request: OwnedRequest, name: string | undefined, { replicationMax, expireInMs }: PinOptions): boolean {
+  const lifetimeMs = request.expireAt === null ? 0 : request.expireAt - request.createdAt
+  const hasExpiry = Math.abs(lifetimeMs - (expireInMs ?? 0)) < expiryToleranceMs && !request.expireAt === !expireInMs
+  return hasExpiry && (name ?? request.name) === request.name && (replicationMax ?? request.replicationMax) === request.replicationMax
 }
 
 /** Opens the browser's file picker. */
@@ -219,21 +146,19 @@ export function addDialog(text = ''): void {
     const fields = pinFields()
     const formError = errorLine()
     const withHidden = h('input', { type: 'checkbox' })
-    const choose = (isFolder: boolean) =>
-      chooseFiles({
-        isFolder,
-        isLeftOut: withHidden.checked ? () => false : isHidden,
-        onChosen: selection => {
-          const options = fields.options()
-          box.close()
-          addFiles(selection, options)
-        }
-      })
+    const isLeftOut = (name: string) => !withHidden.checked && isHidden(name)
+    const onChosen = (selection: Selection) => {
+      box.close()
+      addFiles(selection, fields.options())
+    }
+    const choose = (isFolder: boolean) => chooseFiles({ isFolder, isLeftOut, onChosen })
+    dropOnDialog = async transfer => onChosen(await droppedFiles(transfer, isLeftOut))
+    box.addEventListener('close', () => (dropOnDialog = undefined))
     const add = () => {
       try {
         const targets = targetsIn(area.value)
         box.close()
-        void addTargets(targets, fields)
+        addTargets(targets, fields.options())
       } catch (error) {
         formError.show(asSentence(messageOf(error)))
         area.focus()
@@ -241,14 +166,15 @@ export function addDialog(text = ''): void {
     }
     const pickers = [button('Files', () => choose(false)), button('A folder', () => choose(true))]
     return [
+      // The options come first, because a dropped or chosen file is uploaded at once.
+      h('div', fields.node, h('small', 'Several files each get their own name after this one.')),
       h(
         'div.dropzone',
         h('p', 'Drop files or folders anywhere, or choose'),
         h('div.toolbar', pickers),
-        h('label.toolbar', withHidden, 'Include the hidden files of a chosen folder, such as .env')
+        h('label.toolbar', withHidden, 'Include the hidden files of a folder, such as .env')
       ),
       labelledField('Or what is on IPFS already: CIDs, links or paths, one per line', area),
-      fields.node,
       h('p.muted', publicText),
       formError.node,
       dialogFooter(box, 'flotilla pin add', button('Add', add, 'primary'))
@@ -261,19 +187,6 @@ function targetsIn(text: string): readonly (Cid | IpfsPath)[] {
   const lines = text.split('\n').filter(line => line.trim() !== '')
   // Without any line, the error says what is expected.
   return (lines.length === 0 ? [''] : lines).map(typedTarget)
-}
-
-async function addTargets(targets: readonly (Cid | IpfsPath)[], fields: PinFields): Promise<void> {
-  const options = fields.options()
-  const isAgreed = await tryChange(async () => {
-    for (const target of targets) {
-      const pin = await live.client.pin(target, options)
-      addRecentPin(pin.name, { cid: pin.cid })
-    }
-  })
-  if (isAgreed && targets.length > 1) toast(`${plural(targets.length, 'pin')} added.`)
-  location.hash = '#/pins'
-  live.onChange()
 }
 
 function fileOf(file: File): FileToAdd {

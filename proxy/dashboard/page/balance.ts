@@ -1,21 +1,39 @@
-/** The running balance, and the dialog that shows the plan of one and starts it. */
+/** The running or last balance, and the dialog that shows the plan of one and starts it. */
 
 import type { BalancePlan } from '../../../src/api/balance.ts'
-import { formatBytes, formatCount, fraction, plural, sanitize } from '../../../src/status/format.ts'
-import type { BalancedPeer } from '../../../src/types.ts'
-import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
+import { dayMs, formatBytes, fraction, plural, sanitize, timeAgo } from '../../../src/status/format.ts'
+import type { BalancedPeer, BalanceStatus } from '../../../src/types.ts'
+import { changeLabel, gauge, gaugeLabel, gaugeList, gaugeWidth } from './capacity-gauge.ts'
 import { actionButton, asSentence, button, dialogFooter, errorLine, openDialog, section, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'
 import { live, may } from './live.ts'
+import { Query } from './store.ts'
 
-export function balanceSection(): Child {
-  const status = live.overview?.balance
-  if (status === undefined) return false
-  const mayStop = may('administer') && status.state === 'running'
+/** The last balance is also read again when the overview shows that one has ended. */
+const lastMs = 60_000
+
+/** @returns a function that draws the running balance, or one that has ended in the last day */
+export function watchBalance(): () => Child {
+  const last = new Query({
+    intervalMs: lastMs,
+    isWanted: () => !live.isRestricted && !live.overview?.balance,
+    read: signal => live.client.balance({ signal })
+  })
+  return () => {
+    const status = live.overview?.balance ?? last.value
+    return status && Date.now() - (status.endedAt ?? Date.now()) < dayMs && balanceSection(status)
+  }
+}
+
+function balanceSection({ state, text, copies, bytes, bytesMax, endedAt }: BalanceStatus): Child {
+  const mayStop = may('administer') && state === 'running'
   const stop = mayStop && actionButton('Stop the balance', () => void tryChange(() => live.client.stopBalance()))
-  const { text, bytes, bytesMax } = status
-  const done = h('small', `${formatBytes(bytes)} of ${formatBytes(Math.max(bytes, bytesMax))}`)
-  return section('Balance', stop, h('p', asSentence(sanitize(text, 600))), done)
+  const detail =
+    endedAt === null
+      ? `The surplus is the ${formatBytes(Math.max(bytes, bytesMax))} that must leave the fuller disks until all are equally full.`
+      : copies > 0 && `Those are ${formatBytes(bytes)}. The fuller disks get that space back when their Kubos collect garbage.`
+  const aside = endedAt === null ? stop : h('small', `ended ${timeAgo(endedAt)}`)
+  return section('Balance of the disks', aside, h('p', asSentence(sanitize(text, 600))), detail && h('p.muted', detail))
 }
 
 export function offerBalance(): void {
@@ -41,26 +59,36 @@ function build(box: HTMLDialogElement): Child {
     preview.replaceChildren()
     formError.show(text)
   })
-  return [preview, formError.node, dialogFooter(box, 'flotilla peers balance', submit)]
+  const purpose = 'A balance moves copies from fuller peers to emptier ones, until all disks are about equally full.'
+  return [h('p', purpose), preview, formError.node, dialogFooter(box, 'flotilla peers balance', submit)]
 }
 
 function described({ isEven, copies, bytes, isEstimate, peers, leftOut, unmoved }: BalancePlan): Child {
   const amount = `${isEstimate ? 'About ' : ''}${plural(copies, 'copy', 'copies')} with ${formatBytes(bytes)} will move.`
-  const even = leftOut.length > 0 ? 'Nothing can move between the disks that take part.' : 'The disks are even.'
-  const none = isEven ? even : `The disks are not even, but no pin${isEstimate ? ' of a sample' : ''} may move or fits.`
+  const even =
+    leftOut.length > 0
+      ? 'Nothing can move between the disks that take part.'
+      : 'The disks are about equally full already, so there is nothing to move.'
+  const none = isEven ? even : `The disks are not equally full, but no pin${isEstimate ? ' of a sample' : ''} can move.`
   return [
-    h('p', copies === 0 ? none : `${amount} Each stays until the new one is whole, and you can stop at any time.`),
+    h('p', copies === 0 ? none : `${amount} Each leaves its peer only once the other has it, and you can stop at any time.`),
     leftOut.map(({ peerName, reason }) => h('p', `${sanitize(peerName, 60)} takes no part: it ${sanitize(reason)}.`)),
-    unmoved.byHand > 0 && h('p', `${plural(unmoved.byHand, 'pin stays', 'pins stay')}: placed by hand.`),
+    unmoved.everywhere > 0 && h('p', `${plural(unmoved.everywhere, 'pin is', 'pins are')} on every peer, and so cannot move.`),
+    unmoved.byHand > 0 && h('p', `${plural(unmoved.byHand, 'pin stays', 'pins stay')} on the peers that were chosen by hand.`),
     unmoved.older > 0 &&
-      h('p', `${plural(unmoved.older, 'older pin')} may have been placed by hand. `, h('code', '--include-older'), ' moves these too.'),
+      h(
+        'p',
+        `${plural(unmoved.older, 'older pin')} may have been placed by hand. `,
+        h('code', 'flotilla peers balance --include-older'),
+        ' moves these too.'
+      ),
     gaugeList(peers.map(gaugeOf), 'Space before and after'),
-    h('small', 'Dashed: the space used afterwards, once garbage has been collected.')
+    h('small', 'The dashed line shows how full each disk will be, once its Kubo has collected garbage.')
   ]
 }
 
 function gaugeOf({ peer, peerName, capacityBytes, beforeBytes, afterBytes, gains, losses }: BalancedPeer): HTMLElement {
   const [level, after] = [fraction(beforeBytes, capacityBytes), fraction(afterBytes, capacityBytes)]
-  const foot = losses > 0 ? `−${formatCount(losses)}` : `+${formatCount(gains)}`
-  return gauge({ key: peer, name: peerName, size: gaugeWidth(capacityBytes), level, after, foot })
+  const top = gaugeLabel(`${Math.round(100 * level)} %`, 'full')
+  return gauge({ key: peer, name: peerName, size: gaugeWidth(capacityBytes), level, after, top, foot: changeLabel({ gains, losses }) })
 }

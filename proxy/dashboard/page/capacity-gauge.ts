@@ -1,8 +1,7 @@
 /** A gauge for one peer. Its fill level is the used part of the disk, or the fetched part of a pin; its width is the size of the disk. */
 
 import { capacityText } from '../../../src/status/capacity.ts'
-import { durationInWords, formatCount, formatTransfer, fraction, sanitize } from '../../../src/status/format.ts'
-import { dutyLabel } from '../../../src/text/duty-label.ts'
+import { durationInWords, formatCount, formatTransfer, fraction, plural, sanitize } from '../../../src/status/format.ts'
 import { type Child, h } from './dom.ts'
 import { live, type Member } from './live.ts'
 import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceLabel, spaceOf } from './member-state.ts'
@@ -69,8 +68,8 @@ export function gaugeLabel(value: Child, caption: Child): Child {
   return [h('b', value), h('span', caption)]
 }
 
-/** The gauge of a peer's disk. */
-export function diskGauge(member: Member): HTMLElement {
+/** The gauge of a peer's disk. @param duty its duty in words */
+export function diskGauge(member: Member, duty: string): HTMLElement {
   const { used, max } = spaceOf(member)
   const isOffline = isUnreachable(member)
   const isExpected = member.duty === 'maintenance'
@@ -85,18 +84,23 @@ export function diskGauge(member: Member): HTMLElement {
     level: max === null ? 0 : fraction(used, max),
     top: gaugeLabel(amount, caption),
     bottom: gaugeLabel(formatCount(member.pinned), `${member.pinned === 1 ? 'copy' : 'copies'}${isDown(member) ? ', unreachable' : ''}`),
-    foot: diskStatus(member)
+    foot: diskStatus(member, duty)
   })
 }
 
-function diskStatus(member: Member): Child {
+function diskStatus(member: Member, duty: string): Child {
   const downtime = member.silentMs > 0 ? `for ${durationInWords(member.silentMs)}` : 'since it started'
   if (isUnreachable(member)) return member.duty === 'maintenance' ? `maintenance, offline ${downtime}` : downtime
   if (member.kuboError !== '') return h('span.alarm', 'Kubo unreachable')
   if (isNearlyFull(member)) return h('span.alarm', 'nearly full')
   const queue = member.fetching ? `fetching: ${formatTransfer(member.fetching)}` : queueLabel(member)
   const failed = member.fetching && member.failed > 0 && `${formatCount(member.failed)} failed`
-  return [dutyLabel(member), queue, failed].filter(Boolean).join(', ') || 'idle'
+  return [duty, queue, failed].filter(Boolean).join(', ') || 'idle'
+}
+
+/** What a plan means for one peer, for the foot of its gauge. */
+export function changeLabel({ gains, losses }: { readonly gains: number; readonly losses: number }): string {
+  return losses > 0 ? `gives ${plural(losses, 'copy', 'copies')}` : gains > 0 ? `gets ${plural(gains, 'copy', 'copies')}` : 'no change'
 }
 
 /** How much more fits, and whether a machine could be replaced. */

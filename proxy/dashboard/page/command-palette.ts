@@ -7,6 +7,7 @@ import { h } from './dom.ts'
 import { invite } from './invitations.ts'
 import { live, may } from './live.ts'
 import { changePeer } from './peer-change.ts'
+import { signOut } from './sign-in.ts'
 
 interface Entry {
   readonly text: string
@@ -25,7 +26,7 @@ export function openPalette(pages: readonly (readonly [path: string, text: strin
     ...(may('administer') && canChange
       ? live.members.map(member => ({ text: `Change ${sanitize(member.name, 60)}`, kind: 'peer', run: () => changePeer(member) }))
       : []),
-    ...(live.isSignedIn ? [{ text: 'Sign out', kind: '', run: () => live.signOut() }] : [])
+    ...(live.isSignedIn ? [{ text: 'Sign out', kind: '', run: signOut }] : [])
   ]
   let matches = entries
   let selected = 0

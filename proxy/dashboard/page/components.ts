@@ -1,8 +1,9 @@
 /** The components that pages share: buttons, toasts, dialogs, form fields, tables and code blocks. */
-import { isFault, messageOf } from '../../../src/errors.ts'
+import { messageOf } from '../../../src/errors.ts'
 import { sanitize } from '../../../src/status/format.ts'
 import { type Child, h, nodesOf } from './dom.ts'
 import { live } from './live.ts'
+import { store } from './store.ts'
 
 type ButtonKind = '' | 'primary' | 'danger' | 'quiet'
 
@@ -34,7 +35,12 @@ export function toast(text: string, undo?: () => void, { isLasting = false }: To
     lastUndo = undefined
     undo?.()
   }
-  const line: HTMLElement = h('p', h('bdi', sanitize(text, 800)), undo && button('Undo', onUndo), button('Close', end))
+  const line: HTMLElement = h(
+    isLasting ? 'p.lasting' : 'p',
+    h('bdi', sanitize(text, 800)),
+    undo && button('Undo', onUndo),
+    button('Close', end)
+  )
   lastUndo = undo && onUndo
   document.getElementById('toasts')?.replaceChildren(line)
   if (!isLasting) setTimeout(end, undo ? undoToastMs : toastMs)
@@ -45,16 +51,19 @@ export function undoLast(): void {
 }
 
 /** Makes a change, and shows the error if it fails. @returns whether it succeeded */
-export async function tryChange(work: () => Promise<unknown>, onFailure: (text: string) => void = toast): Promise<boolean> {
+export async function tryChange(
+  work: () => Promise<unknown>,
+  onFailure: (text: string) => void = text => toast(text, undefined, { isLasting: true })
+): Promise<boolean> {
   try {
     await work()
-    live.refresh()
     return true
   } catch (error) {
-    // A refused origin and a missing login are the same fault. Reading the overview tells them apart.
-    if (isFault(error, 'unauthorized')) live.refresh()
     onFailure(asSentence(messageOf(error)))
     return false
+  } finally {
+    // A call that has failed may have changed something too.
+    store.invalidate()
   }
 }
 
@@ -77,9 +86,29 @@ export function openDialog(title: string, build: (box: HTMLDialogElement) => Chi
 }
 
 /** The last row of a form dialog: the equivalent CLI command, Cancel, and the button that submits. */
-export function dialogFooter(box: HTMLDialogElement, cliCommand: string, submit: HTMLButtonElement): HTMLElement {
+export function dialogFooter(box: HTMLDialogElement, cliCommand: string | undefined, submit: HTMLButtonElement): HTMLElement {
   const cancel = button('Cancel', () => box.close())
-  return h('div.dialog-footer', cliHint(cliCommand), cancel, submit)
+  return h('div.dialog-footer', cliCommand && cliHint(cliCommand), cancel, submit)
+}
+
+/** Asks before something that cannot be undone, and that changes nothing in the cluster. */
+export function confirmDialog(title: string, text: string, label: string, act: () => void): void {
+  openDialog(title, box => {
+    const confirm = () => {
+      box.close()
+      act()
+    }
+    return [h('p', text), dialogFooter(box, undefined, button(label, confirm, 'danger'))]
+  })
+}
+
+/** A link that leaves the dashboard. It opens another tab, so that the uploads of this one go on. */
+export function outsideLink(
+  href: string,
+  text: Child,
+  props: { readonly class?: string; readonly 'aria-label'?: string } = {}
+): HTMLElement {
+  return h('a', { href, rel: 'noreferrer', target: '_blank', ...props }, text)
 }
 
 /** Opens a dialog that only shows something. @param cliCommand the equivalent CLI command */

@@ -9,6 +9,7 @@ import { publicUrl } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
 import type { Page } from './page.ts'
 import { isLocalPage, ownAddress } from './page-client.ts'
+import { store } from './store.ts'
 import { createdToken, tokenDialog } from './token-dialogs.ts'
 
 interface Integration {
@@ -35,7 +36,7 @@ export function connectPage(): Page {
       const isAllLocal = urls.length > 0 && urls.every(({ isLocal }) => isLocal)
       const choose = (event: Event) => {
         chosen = (event.currentTarget as HTMLSelectElement).value
-        live.onChange()
+        store.onChange()
       }
       const options = members.map(({ id, name }) => h('option', { value: id, selected: id === member.id }, sanitize(name, 40)))
       const examples = shown.map(integration => integrationItem(integration, member, isAllLocal))

@@ -1,4 +1,4 @@
-/** Deploys a dropped or chosen folder. A deploy goes on while other pages are open, and stops if the tab is closed. */
+/** Deploys a dropped or chosen folder. */
 
 import { type Name, versionTextMax } from '../../../src/api/names.ts'
 import type { FileToAdd } from '../../../src/client/client-calls.ts'
@@ -7,10 +7,11 @@ import { isLeftOut, siteWarnings } from '../../../src/client/site-files.ts'
 import { isFault, messageOf } from '../../../src/errors.ts'
 import { formatBytes, fraction, plural, sanitize, someNames } from '../../../src/status/format.ts'
 import { chooseFiles, droppedFiles, type Selection } from './add-pins.ts'
-import { asSentence, button, formDialog, labelledField, toast } from './components.ts'
-import { type Child, h } from './dom.ts'
+import { asSentence, formDialog, labelledField, toast } from './components.ts'
+import { h } from './dom.ts'
 import { live } from './live.ts'
 import { nameHref } from './name-dialogs.ts'
+import { startUpload } from './uploads.ts'
 
 interface Site {
   /** Empty if several things were dropped. */
@@ -20,18 +21,6 @@ interface Site {
   readonly leftOut: readonly string[]
   readonly bytes: number
 }
-
-interface Deploy {
-  readonly label: string
-  progress: DeployProgress
-  /** Empty while it runs. */
-  failure: string
-  readonly stop: AbortController
-}
-
-const deploys = new Set<Deploy>()
-/** Reads the names of the open page again. */
-let onDeployed = () => {}
 
 export function chooseSite(onChosen: (site: Site) => void): void {
   chooseFiles({ isFolder: true, isLeftOut, onChosen: selection => onChosen(siteOf(selection)) })
@@ -87,72 +76,31 @@ export function deployDialog(site: Site, { name, others }: { readonly name: Name
     // So that a refusal is shown in the form.
     const known = await live.client.checkName(chosen, options)
     box.close()
-    void run(known?.label ?? chosen, site, options)
+    deploy(known?.label ?? chosen, site, options)
   }
   formDialog('Deploy a folder', { content, command: 'flotilla deploy', submitLabel: 'Deploy', submit })
 }
 
-async function run(label: string, { files, bytes }: Site, options: { readonly message: string }): Promise<void> {
-  const entry: Deploy = { label, progress: { step: 'upload', sentBytes: 0, totalBytes: bytes }, failure: '', stop: new AbortController() }
-  const { signal } = entry.stop
-  const onProgress = (progress: DeployProgress) => {
-    entry.progress = progress
-    live.onChange()
-  }
-  deploys.add(entry)
-  live.onChange()
-  try {
-    const { name, isNewVersion } = await live.client.deploy(label, files, { ...options, onProgress, signal })
-    deploys.delete(entry)
-    toast(
-      isNewVersion ? `Version ${name.current} of ${name.label} is live.` : `These files are the current version of ${name.label} already.`
-    )
-    if (location.hash === '#/names' && !document.querySelector('dialog')) location.hash = nameHref(name.label)
-  } catch (error) {
-    const isUnknown = isFault(error, 'outcome_unknown')
-    entry.failure = signal.aborted && !isUnknown ? 'It was stopped.' : asSentence(sanitize(messageOf(error), 600))
-    if (!isUnknown) entry.failure += ' The name is unchanged.'
-    if (!location.hash.startsWith('#/names')) toast(`Deploy of ${label}: ${entry.failure}`, undefined, { isLasting: true })
-  }
-  onDeployed()
-  live.refresh()
-  live.onChange()
-}
-
-/** The deploys of this tab that run or have failed. @param onChange is called when one ends */
-export function deployNotices(onChange: () => void): Child {
-  onDeployed = onChange
-  return deploys.size > 0 && h('div.stack', { 'data-key': 'deploys' }, [...deploys].map(noticeOf))
-}
-
-function noticeOf(entry: Deploy): Child {
-  const { label, progress, failure, stop } = entry
-  const title = h('b', 'Deploy of ', h('bdi', sanitize(label)))
-  const dismiss = () => {
-    deploys.delete(entry)
-    live.onChange()
-  }
-  if (failure !== '')
-    return h('div.notice.bad', h('div.section-header', title, button('Close', dismiss)), h('p', { role: 'alert' }, h('bdi', failure)))
-  const [text, done] =
-    progress.step === 'upload'
-      ? [
-          `Uploading: ${formatBytes(progress.sentBytes)} of ${formatBytes(progress.totalBytes)}`,
-          fraction(progress.sentBytes, progress.totalBytes)
-        ]
-      : [
-          `Waiting for copies: ${progress.copies.pinned} of ${progress.copies.wanted}`,
-          fraction(progress.copies.pinned, progress.copies.wanted)
-        ]
-  const percent = Math.floor(100 * done)
-  return h(
-    'div.notice',
-    h(
-      'div.section-header',
-      title,
-      button('Stop', () => stop.abort(new Error('stopped')))
-    ),
-    h('p', text),
-    h('span.meter', { role: 'progressbar', 'aria-label': text, 'aria-valuenow': percent, '--level': `${percent}%` })
-  )
+function deploy(label: string, { files }: Site, options: { readonly message: string }): void {
+  startUpload({
+    title: `Deploy of ${label}`,
+    async run(signal, show) {
+      const onProgress = (progress: DeployProgress) => {
+        if (progress.step === 'upload') {
+          const { sentBytes: sent, totalBytes: total } = progress
+          return show(`Uploading: ${formatBytes(sent)} of ${formatBytes(total)}`, fraction(sent, total))
+        }
+        const { pinned, wanted } = progress.copies
+        show(`Waiting for copies: ${pinned} of ${wanted}`, fraction(pinned, wanted))
+      }
+      try {
+        const { name, isNewVersion } = await live.client.deploy(label, files, { ...options, onProgress, signal })
+        if (location.hash === '#/names' && !document.querySelector('dialog')) location.hash = nameHref(name.label)
+        return { text: isNewVersion ? `Deployed as version ${name.current}` : 'These files were the current version already' }
+      } catch (error) {
+        if (isFault(error, 'outcome_unknown')) throw error
+        throw new Error(`${asSentence(messageOf(error))} The name is unchanged.`, { cause: error })
+      }
+    }
+  })
 }

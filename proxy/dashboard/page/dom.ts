@@ -4,7 +4,7 @@ export type Child = Node | string | number | false | null | undefined | readonly
 
 type Value = string | number | boolean | null | undefined
 type Listeners = { readonly [K in keyof HTMLElementEventMap as `on${K}`]?: ((event: HTMLElementEventMap[K]) => void) | undefined }
-type GlobalAttribute = 'class' | 'hidden' | 'href' | 'id' | 'rel' | 'role' | 'scope' | 'spellcheck' | 'tabindex' | 'title'
+type GlobalAttribute = 'class' | 'hidden' | 'href' | 'id' | 'rel' | 'role' | 'scope' | 'spellcheck' | 'tabindex' | 'target' | 'title'
 type InputState = 'autofocus' | 'checked' | 'disabled' | 'required' | 'selected' | 'value'
 type InputAttribute = 'autocomplete' | 'list' | 'min' | 'multiple' | 'name' | 'placeholder' | 'size' | 'step' | 'type' | 'webkitdirectory'
 type SvgAttribute = 'd' | 'text-anchor' | 'viewBox' | 'x' | 'x1' | 'x2' | 'y' | 'y1' | 'y2'
@@ -89,7 +89,8 @@ function memoOf(node: Element): string | null {
   return node.getAttribute('data-memo')
 }
 
-function patch(old: Node, wanted: Node): void {
+/** Makes `old` look like `wanted`, which must be a node of the same kind. */
+export function patch(old: Node, wanted: Node): void {
   if (!(old instanceof Element)) {
     if (old.nodeValue !== wanted.nodeValue) old.nodeValue = wanted.nodeValue
     return

@@ -8,6 +8,7 @@ import { live } from './live.ts'
 import type { Page } from './page.ts'
 import { withPinLinks } from './pin-links.ts'
 import { openProblems } from './problems.ts'
+import { Query } from './store.ts'
 import { trashHref } from './trash-filter.ts'
 
 const filters = [
@@ -15,27 +16,43 @@ const filters = [
   ['trouble', 'Problems'],
   ['decisions', 'Decisions']
 ] as const
-/** Events that each click on "Load earlier events" adds. */
+/** Events that are read at once, and that each click on "Load earlier events" adds. */
 const pageSize = 200
+const pollMs = { withFeed: 600_000, withoutFeed: 20_000 }
+
+/** The latest events, the newest first. @param pages how many pages of them */
+export function eventsQuery(pages: () => number): Query<readonly ClusterEvent[]> {
+  return new Query<readonly ClusterEvent[]>({
+    intervalMs: () => pollMs[live.hasFeed ? 'withFeed' : 'withoutFeed'],
+    key: () => live.eventCount,
+    async read(signal) {
+      const events: ClusterEvent[] = []
+      for (let page = 0; page < pages() && events.length === page * pageSize; page++)
+        events.push(...(await Array.fromAsync(live.client.events({ limit: pageSize, before: events.at(-1)?.id, signal }))).reverse())
+      return events
+    }
+  })
+}
 
 export function eventsPage(params: URLSearchParams): Page {
   const only = params.get('only') ?? 'all'
-  let shownMax = pageSize
+  let pages = 1
+  const query = eventsQuery(() => pages)
   const more = () => {
-    shownMax += pageSize
-    void live.readEarlierEvents().finally(() => live.onChange())
+    pages++
+    void query.refresh()
   }
   return {
     draw() {
-      const { events } = live
+      const events = query.value
       const matching = (events ?? []).filter(
         ({ kind }) => kind !== 'alert_ends' && (only === 'all' || (only === 'trouble') === (kind === 'alert_begins'))
       )
       const choose = (value: string) => (location.hash = value === 'all' ? '#/events' : `#/events?only=${value}`)
       return [
         pageHeader(titleOf(events), 'What the peers decided and detected, and why.', tabs('Which events', filters, only, choose)),
-        matching.length > 0 && h('ul.events', byDay(matching.slice(0, shownMax), events ?? [])),
-        (matching.length > shownMax || live.hasEarlierEvents) && h('div.toolbar', button('Load earlier events', more))
+        matching.length > 0 && h('ul.events', byDay(matching, events ?? [])),
+        events?.length === pages * pageSize && h('div.toolbar', button('Load earlier events', more))
       ]
     }
   }

@@ -28,13 +28,11 @@ export async function invite(): Promise<void> {
   resultDialog('Invite a peer', content, 'flotilla peers add')
 }
 
-export function invitationList(invitations: readonly ListedInvitation[], onChange: () => void): Child {
+export function invitationList(invitations: readonly ListedInvitation[]): Child {
   const pending = invitations.filter(({ state }) => state === 'open')
   if (pending.length === 0) return null
   const revoke = async (id: string) => {
-    if (!(await tryChange(() => live.client.revokeInvitation(id)))) return
-    toast('The invitation is revoked.')
-    onChange()
+    if (await tryChange(() => live.client.revokeInvitation(id))) toast('The invitation is revoked.')
   }
   const rows = pending.map(({ id, createdAt, expireAt, madeBy, peer }) => ({
     key: id,

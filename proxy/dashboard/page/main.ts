@@ -2,11 +2,11 @@
 
 import type { Right } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
-import { formatCount, plural, sanitize } from '../../../src/status/format.ts'
+import { formatCount, formatLocalTime, plural, sanitize } from '../../../src/status/format.ts'
 import { accessPage } from './access.ts'
-import { addDialog, addFiles, droppedFiles, publicText } from './add-pins.ts'
+import { addDialog, addFiles, dropOnDialog, droppedFiles, publicText } from './add-pins.ts'
 import { openPalette } from './command-palette.ts'
-import { asSentence, pageHeader, skeleton, toast, undoLast } from './components.ts'
+import { asSentence, codeBlock, pageHeader, skeleton, toast, undoLast } from './components.ts'
 import { connectPage } from './connect.ts'
 import { type Child, h, nodesOf, update } from './dom.ts'
 import { eventsPage } from './events.ts'
@@ -19,9 +19,11 @@ import { peersPage } from './peers.ts'
 import { pinPage } from './pin.ts'
 import { PinsPage } from './pins.ts'
 import { openProblems } from './problems.ts'
-import { signInPage } from './sign-in.ts'
+import { signInPage, signOut, watchLogin } from './sign-in.ts'
+import { store } from './store.ts'
 import { takedownPage } from './takedown.ts'
 import { TrashPage } from './trash.ts'
+import { closeAddedUploads, uploadsPanel } from './uploads.ts'
 
 interface Route {
   /** The page is hidden from users without this right. */
@@ -73,65 +75,100 @@ function peersNote(): string {
   return reachable === live.members.length ? String(reachable) : `${reachable} of ${live.members.length}`
 }
 
+function closePage(): void {
+  page?.end?.()
+  page = undefined
+  store.closePage()
+}
+
 function openPage(): void {
   const [path = '/', query = ''] = (location.hash.slice(1) || '/').split('?')
-  page?.end?.()
   route = visibleRoutes().find(one => one.path === path || (one.path === '/pins' && path.startsWith('/pins/'))) ?? routes[0]
-  page = path.startsWith('/pins/') ? pinPage(decodeURIComponent(path.slice('/pins/'.length))) : route?.open(new URLSearchParams(query))
+  page = path.startsWith('/pins/') ? pinPage(path.slice('/pins/'.length)) : route?.open(new URLSearchParams(query))
   main.replaceChildren()
 }
 
 function draw(): void {
-  const isLocked = live.connection === 'locked'
-  if (isLocked) {
-    page?.end?.()
-    page = undefined
-  } else if (page === undefined && live.overview !== undefined) openPage()
-  const placeholder = live.connection === 'offline' ? offlinePage : loadingPage
-  const nodes = nodesOf(isLocked ? signInPage() : page === undefined ? placeholder() : page.draw())
+  const { connection } = live
+  // A page is only shown while a peer answers, so that none can reassure during an outage.
+  if (connection !== 'live' || !may(route?.right ?? 'read')) closePage()
+  if (connection === 'live' && page === undefined) openPage()
+  const placeholder = connection === 'locked' ? signInPage : connection === 'offline' ? offlinePage : loadingPage
+  const nodes = nodesOf(page === undefined ? placeholder() : page.draw())
+  const notice = page && oldDataNotice()
   main.classList.toggle('wide', page?.isWide === true && nodes.some(node => (node as Element).classList.contains('pins')))
-  main.classList.toggle('stale', live.connection === 'offline')
-  main.toggleAttribute('aria-busy', page === undefined && !isLocked)
+  main.classList.toggle('stale', Boolean(notice))
+  main.toggleAttribute('aria-busy', connection === 'connecting')
+  document.body.classList.toggle('offline', connection === 'offline')
   update(main, nodes)
-  drawShell(isLocked)
+  update(byId('notices'), [notice, uploadsPanel()])
+  drawShell()
 }
 
-function drawShell(isLocked: boolean): void {
-  const isKnown = live.overview !== undefined && !isLocked
+/** Marks the page if one of its queries has failed or is late. */
+function oldDataNotice(): Child {
+  const { old } = store
+  if (old.length === 0) return null
+  const readAtMs = old.find(({ value }) => value !== undefined)?.readAtMs
+  const failure = old.find(({ failure }) => failure !== '')?.failure
+  const title = readAtMs ? `This page is out of date: it is from ${formatLocalTime(readAtMs)}. ` : 'A part of this page is missing. '
+  const reason = failure ? asSentence(sanitize(failure, 600)) : 'Waiting for an answer…'
+  return h('p.old', { 'data-key': 'old', role: 'alert' }, h('b', title), h('bdi', reason))
+}
+
+function drawShell(): void {
+  const { connection } = live
+  const isKnown = live.overview !== undefined && connection !== 'locked'
+  const isCurrent = connection === 'live' && !live.state.isOld
   addButton.hidden = !isKnown || !may('pin')
-  signOutButton.hidden = isLocked || !live.isSignedIn
+  signOutButton.hidden = connection === 'locked' || !live.isSignedIn
   addButton.setAttribute('aria-disabled', String(live.readOnlyReason !== ''))
   const links = visibleRoutes().map(({ path, text, note }) => {
-    const annotation = note?.()
-    return h('a', { href: `#${path}`, 'aria-current': path === route?.path ? 'page' : null }, text, annotation && h('small', annotation))
+    const annotation = isCurrent && note?.()
+    const isOpen = page !== undefined && path === route?.path
+    return h('a', { href: `#${path}`, 'aria-current': isOpen ? 'page' : null }, text, annotation && h('small', annotation))
   })
   update(byId('nav'), isKnown ? links : [])
-  update(byId('connection'), isLocked ? null : connectionStatus())
-  const problems = isKnown ? openProblems().length : 0
-  const title = !isKnown ? 'flotilla' : route === routes[0] ? `${currentHeadline().tab} · flotilla` : `${route?.text} · flotilla`
+  update(byId('connection'), connection === 'locked' ? null : connectionStatus())
+  const problems = isCurrent ? openProblems().length : 0
+  // A hidden tab makes no requests, so its title must not go on saying that all is well.
+  const subject = route === routes[0] && isCurrent && !document.hidden ? currentHeadline().tab : route?.text
+  const title = connection === 'offline' ? 'No answer · flotilla' : isKnown ? `${subject} · flotilla` : 'flotilla'
   document.title = problems > 0 ? `(${problems}) ${title}` : title
-  const image = problems > 0 ? '?file=icon-alarm.svg' : '?file=icon.svg'
+  const image = problems > 0 || connection === 'offline' ? '?file=icon-alarm.svg' : '?file=icon.svg'
   if (icon && icon.getAttribute('href') !== image) icon.setAttribute('href', image)
 }
 
 /** Which peer the dashboard is connected to. A failover is announced by a toast. */
 function connectionStatus(): Child {
-  const { overview, source: peer, home, connection, isFailedOver } = live
-  const keys = [h('br'), h('kbd', navigator.platform.startsWith('Mac') ? '⌘ K' : 'Ctrl K'), ' for commands']
-  if (connection === 'offline') return [h('b.alarm', 'No peer answers'), keys]
+  const { overview, source: peer, home, connection } = live
+  const isFailedOver = live.failoverOrigin !== undefined
+  const keys = h('span.keys', h('kbd', navigator.platform.startsWith('Mac') ? '⌘ K' : 'Ctrl K'), ' for commands')
+  if (connection === 'offline') return h('b.alarm', 'No peer answers')
   if (overview === undefined) return 'Connecting…'
   const name = sanitize(peer?.name ?? '', 40)
   const lost = home === undefined ? '' : sanitize(live.nameOf(home), 40)
   if (isFailedOver !== wasFailedOver)
     toast(isFailedOver ? `${lost} did not answer. Switched to ${name}.` : `${name} is back. Switched to it again.`)
   wasFailedOver = isFailedOver
-  const user = !!live.caller?.name && [h('br'), 'Signed in as ', h('bdi', sanitize(live.caller.name, 64))]
+  const user = !!live.caller?.name && h('span', 'Signed in as ', h('bdi', sanitize(live.caller.name, 64)))
   const isLost = isFailedOver && live.members.some(member => member.id === home && isUnreachable(member))
-  return [isLost && h('b.alarm', `${lost} does not answer. `), 'Live from ', h('bdi', name), user, keys]
+  const source = h('span', live.state.isOld ? 'Last answer from ' : 'Live from ', h('bdi', name))
+  return [isLost && h('b.alarm', `${lost} does not answer.`), source, user, keys]
 }
 
 function offlinePage(): Child {
-  return pageHeader('No peer answers.', `${asSentence(sanitize(live.failure, 600))} Retrying…`)
+  const { failure, readAtMs, isHanging } = live.state
+  const since = readAtMs > 0 ? ` since ${formatLocalTime(readAtMs)}` : ''
+  return [
+    pageHeader('No peer answers.', `The state of the cluster is unknown${since}. This page keeps trying, and goes on by itself.`),
+    h(
+      'div.stack',
+      h('p', 'Check your connection, and whether the peers are running. On one of their machines, run:'),
+      codeBlock('flotilla health'),
+      !isHanging && h('small', 'The last attempt: ', h('bdi', sanitize(failure, 600)))
+    )
+  ]
 }
 
 function loadingPage(): Child {
@@ -150,15 +187,15 @@ function add(): void {
 }
 
 addEventListener('hashchange', () => {
-  if (live.connection === 'locked' || live.overview === undefined) return
   closeDialogs()
-  openPage()
+  closePage()
+  closeAddedUploads()
   draw()
   main.scrollTop = 0
   main.focus()
 })
 addButton.addEventListener('click', add)
-signOutButton.addEventListener('click', () => live.signOut())
+signOutButton.addEventListener('click', signOut)
 // Following the link would change the hash, and so the page.
 document.querySelector('.skip')?.addEventListener('click', event => {
   event.preventDefault()
@@ -201,7 +238,7 @@ addEventListener('dragenter', event => hasFiles(event) && event.preventDefault()
 addEventListener('dragover', event => {
   if (!hasFiles(event)) return
   event.preventDefault()
-  update(drop, h('p', page?.drop?.text ?? 'Drop to add to the cluster', h('br'), h('small', publicText)))
+  update(drop, h('p', (!dropOnDialog && page?.drop?.text) || 'Drop to add to the cluster', h('br'), h('small', publicText)))
   drop.hidden = addButton.hidden
 })
 addEventListener('dragleave', event => {
@@ -212,13 +249,12 @@ addEventListener('drop', event => {
   event.preventDefault()
   drop.hidden = true
   if (addButton.hidden) return
-  if (live.readOnlyReason !== '') return toast(live.readOnlyReason)
-  closeDialogs()
-  const taken = page?.drop?.take(event.dataTransfer) ?? droppedFiles(event.dataTransfer).then(addFiles)
-  taken.catch(error => toast(`Nothing was added: ${messageOf(error)}`))
+  const take = dropOnDialog ?? page?.drop?.take ?? (transfer => droppedFiles(transfer).then(addFiles))
+  take(event.dataTransfer).catch(error => toast(`Nothing was added: ${messageOf(error)}`, undefined, { isLasting: true }))
 })
 
-live.onChange = draw
+store.onChange = draw
+watchLogin()
 live.start()
 setTimeout(() => {
   isLoadingSlowly = true

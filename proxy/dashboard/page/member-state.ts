@@ -1,13 +1,14 @@
 /** What the pages derive from a member's health report: reachability, space and queue. */
 import { formatBytes, formatCount } from '../../../src/status/format.ts'
+import type { PeerHealth } from '../../../src/types.ts'
 import type { Member } from './live.ts'
 
-export function isUnreachable({ role }: Member): boolean {
+export function isUnreachable({ role }: PeerHealth): boolean {
   return role === 'unreachable'
 }
 
 /** Whether its copies cannot be read: the peer or its Kubo is unreachable. */
-export function isDown(member: Member): boolean {
+export function isDown(member: PeerHealth): boolean {
   return isUnreachable(member) || member.kuboError !== ''
 }
 

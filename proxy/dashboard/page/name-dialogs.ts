@@ -12,12 +12,8 @@ export function nameHref(label: string): string {
   return `#/names?${new URLSearchParams({ name: label })}`
 }
 
-export function rollBackDialog(
-  { label, current }: Name,
-  { number, createdAt, message }: NameVersion,
-  { verb, onChange }: { readonly verb: string; readonly onChange: () => void }
-): void {
-  const switchTo = (to: number) => live.client.rollBackName(label, { to }).finally(onChange)
+export function rollBackDialog({ label, current }: Name, { number, createdAt, message }: NameVersion, verb: string): void {
+  const switchTo = (to: number) => live.client.rollBackName(label, { to })
   const submit = async (box: HTMLDialogElement) => {
     await switchTo(number)
     box.close()
@@ -30,7 +26,7 @@ export function rollBackDialog(
   formDialog(`${verb} to version ${number}`, { content, command: 'flotilla name rollback', submitLabel: verb, submit })
 }
 
-export function settingsDialog({ label, keep, domains, versions }: Name, onChange: () => void): void {
+export function settingsDialog({ label, keep, domains, versions }: Name): void {
   const kept = Object.assign(h('input', { type: 'number', min: 1, required: true, value: keep }), { max: keepMax })
   const hosts = h('input', { type: 'text', spellcheck: 'false', placeholder: 'books.example', value: domains.join(' ') })
   const effect = h('small', { role: 'status' })
@@ -50,7 +46,6 @@ export function settingsDialog({ label, keep, domains, versions }: Name, onChang
       withoutDomains: domains.filter(domain => !wanted.includes(domain))
     })
     box.close()
-    onChange()
   }
   const content = [
     h('div', labelledField('Versions that stay pinned', kept), effect),

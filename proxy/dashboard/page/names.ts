@@ -3,15 +3,15 @@
 import { currentVersion, type Name, type NameVersion } from '../../../src/api/names.ts'
 import { dnsRecords } from '../../../src/client/name-addresses.ts'
 import { formatBytes, formatDateTime, plural, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
-import { actionButton, codeBlock, copyButton, pageHeader, section, type TableRow, table } from './components.ts'
-import { chooseSite, deployDialog, deployNotices, droppedSite } from './deploys.ts'
+import { actionButton, codeBlock, copyButton, outsideLink, pageHeader, section, type TableRow, table } from './components.ts'
+import { chooseSite, deployDialog, droppedSite } from './deploys.ts'
 import { type Child, h } from './dom.ts'
 import { nameAddresses, publicPeer } from './gateway-links.ts'
 import { live, may } from './live.ts'
 import { nameHref, removeDialog, restoreName, rollBackDialog, settingsDialog, trackDialog } from './name-dialogs.ts'
 import type { Page } from './page.ts'
-import { type Polled, polled } from './polled.ts'
 import { shortList } from './short-list.ts'
+import { Query } from './store.ts'
 
 /** The list has all versions of all names, so a long one is read less often. */
 const [pollMs, pollMsPerName] = [5_000, 100]
@@ -21,13 +21,10 @@ const overviewMax = 5
 
 export function namesPage(params: URLSearchParams): Page {
   const label = params.get('name')
-  let names: readonly Name[] | undefined
-  let removed: readonly Name[] = []
-  const source = polledNames(label, latest => {
-    names = latest?.filter(({ removedAt }) => removedAt === null)
-    removed = latest?.filter(({ isRestorable }) => isRestorable) ?? []
-  })
-  const onChange = () => void source.refresh()
+  const query = namesQuery(label)
+  // After a failure, a version that may no longer be the current one must not stay on the page.
+  const all = () => (query.failure === '' ? query.value : undefined)
+  const present = () => all()?.filter(({ removedAt }) => removedAt === null)
   const list = shortList<Name>({
     label: 'Find a site by label or domain',
     pageSize: 50,
@@ -40,21 +37,20 @@ export function namesPage(params: URLSearchParams): Page {
     textOf: ({ label }) => label,
     draw: shown => table(['Name', 'Removed', ''], shown.map(removedRow), 'trash')
   })
-  const own = () => (label === null ? undefined : names?.[0])
-  const target = () => ({ name: own(), others: names ?? [] })
+  const own = () => (label === null ? undefined : present()?.[0])
+  const target = () => ({ name: own(), others: present() ?? [] })
   const deployButton = () =>
     may('pin') && !own()?.tracking && actionButton('Deploy a folder…', () => chooseSite(site => deployDialog(site, target())), 'primary')
   const draw = () => {
-    const name = own()
-    if (name !== undefined) return [headerOf(name, deployButton(), onChange), deployNotices(onChange), nameView(name, onChange)]
-    if (label !== null)
-      return pageHeader(names ? `There is no site ${sanitize(label)}.` : 'Site', source.failure || h('a', { href: '#/names' }, 'All sites'))
+    const [name, names] = [own(), present()]
+    const removed = all()?.filter(({ isRestorable }) => isRestorable) ?? []
+    if (name !== undefined) return [headerOf(name, deployButton()), nameView(name)]
+    if (label !== null) return pageHeader(names ? `There is no site ${sanitize(label)}.` : 'Site', h('a', { href: '#/names' }, 'All sites'))
     const purpose = 'A site has a name, whose address stays while its content changes. Its last versions stay pinned, so you can roll back.'
     const title = names === undefined ? 'Sites' : names.length === 0 ? 'No sites yet.' : `${plural(names.length, 'site')}.`
     const track = may('administer') && actionButton('Track a name…', () => trackDialog())
     return [
-      pageHeader(title, source.failure || purpose, track, deployButton()),
-      deployNotices(onChange),
+      pageHeader(title, purpose, track, deployButton()),
       names?.length === 0 &&
         may('pin') &&
         h('div.stack', h('p', 'Drop the folder of a site on this page, or run:'), codeBlock('flotilla deploy ./dist --name books')),
@@ -63,38 +59,27 @@ export function namesPage(params: URLSearchParams): Page {
     ]
   }
   const take = async (transfer: DataTransfer) => deployDialog(await droppedSite(transfer), target())
-  return { end: source.end, draw, drop: { text: 'Drop a folder to deploy it', take } }
+  return { draw, drop: { text: 'Drop a folder to deploy it', take } }
 }
 
-/** A part of a customer's overview. Sites that serve nothing come first. */
-export function ownSites(): Required<Pick<Page, 'draw' | 'end'>> {
-  let names: readonly Name[] = []
+/** @returns a function that draws a part of a customer's overview. Sites that serve nothing come first */
+export function ownSites(): () => Child {
+  const query = namesQuery(null)
   const rank = (name: Name) => Number(currentVersion(name)?.state === 'pinned')
-  const source = polledNames(null, (latest = []) => {
-    names = latest.filter(({ removedAt }) => removedAt === null).sort((one, other) => rank(one) - rank(other))
-  })
-  const draw = () =>
-    names.length > 0 && section('Your sites', h('a', { href: '#/names' }, 'All sites'), siteTable(names.slice(0, overviewMax)))
-  return { draw, end: source.end }
+  return () => {
+    const names = query.value?.filter(({ removedAt }) => removedAt === null).sort((one, other) => rank(one) - rank(other)) ?? []
+    return names.length > 0 && section('Your sites', h('a', { href: '#/names' }, 'All sites'), siteTable(names.slice(0, overviewMax)))
+  }
 }
 
-/**
- * @param label `null` reads all names, also removed ones
- * @param onRead gets `undefined` after a failure, because a version that may no longer be the current one must not stay on the page
- */
-function polledNames(label: string | null, onRead: (names: readonly Name[] | undefined) => void): Polled<readonly Name[]> {
-  let dueMs = 0
-  return polled<readonly Name[]>({
-    intervalMs: pollMs,
-    isDue: () => Date.now() >= dueMs,
-    async read() {
-      if (label === null) return Array.fromAsync(live.client.names({ withRemoved: true }))
-      const name = await live.client.name(label)
+/** @param label `null` reads all names, also removed ones */
+function namesQuery(label: string | null): Query<readonly Name[]> {
+  return new Query<readonly Name[]>({
+    intervalMs: names => Math.max(pollMs, names.length * pollMsPerName),
+    async read(signal) {
+      if (label === null) return Array.fromAsync(live.client.names({ withRemoved: true, signal }))
+      const name = await live.client.name(label, { signal })
       return name ? [name] : []
-    },
-    onRead(latest) {
-      dueMs = Date.now() + (latest?.length ?? 0) * pollMsPerName
-      onRead(latest)
     }
   })
 }
@@ -126,7 +111,7 @@ function rowOf(name: Name): TableRow {
   }
 }
 
-function headerOf(name: Name, deployButton: Child, onChange: () => void): Child {
+function headerOf(name: Name, deployButton: Child): Child {
   const { label, tracking } = name
   const version = currentVersion(name)
   const state =
@@ -140,17 +125,17 @@ function headerOf(name: Name, deployButton: Child, onChange: () => void): Child 
           ]
   const actions = [
     openLink(siteAddress(name), label),
-    may('pin') && [actionButton('Settings…', () => settingsDialog(name, onChange)), actionButton('Remove…', () => removeDialog(name))],
+    may('pin') && [actionButton('Settings…', () => settingsDialog(name)), actionButton('Remove…', () => removeDialog(name))],
     deployButton
   ]
   const title = h('div', h('small', h('a', { href: '#/names' }, 'Sites')), h('h1', h('bdi', sanitize(label))), h('p', state))
   return h('div.page-header', title, h('div.toolbar', actions))
 }
 
-function nameView(name: Name, onChange: () => void): Child {
+function nameView(name: Name): Child {
   const { id, domains, tracking, validUntil, versions, keep } = name
   const addresses = nameAddresses(name)
-  const link = (url: string) => h('p', h('a', { href: url, rel: 'noreferrer' }, h('code', url)))
+  const link = (url: string) => h('p', outsideLink(url, h('code', url)))
   const entries: readonly (readonly [string, Child])[] = [
     ['Domains', domains.length > 0 && domains.map(domain => link(`https://${domain}/`))],
     ['IPNS name', id && h('div.address', h('code', `/ipns/${id}`), copyButton(`/ipns/${id}`))],
@@ -158,7 +143,7 @@ function nameView(name: Name, onChange: () => void): Child {
     ['Gateway', name.current !== null && (addresses.length > 0 ? addresses.map(link) : 'None that this browser reaches')],
     ['Record', validUntil !== null && h(validUntil < Date.now() ? 'span.alarm' : 'span', `valid until ${formatDateTime(validUntil)}`)]
   ]
-  const rows = versions.map(version => versionRow(name, version, onChange))
+  const rows = versions.map(version => versionRow(name, version))
   return [
     h(
       'dl.details',
@@ -189,15 +174,10 @@ function dnsSection(site: Name): Child {
   )
 }
 
-function versionRow(name: Name, version: NameVersion, onChange: () => void): TableRow {
+function versionRow(name: Name, version: NameVersion): TableRow {
   const { number, cid, path, state } = version
   const verb = number < (name.current ?? 0) ? 'Roll back' : 'Switch'
-  const switchButton = actionButton(
-    `${verb}…`,
-    () => rollBackDialog(name, version, { verb, onChange }),
-    '',
-    `${verb}… to version ${number}`
-  )
+  const switchButton = actionButton(`${verb}…`, () => rollBackDialog(name, version, verb), '', `${verb}… to version ${number}`)
   // Under its CID, because the name shows only the current version.
   const [address] = nameAddresses({ ...name, id: null, current: number })
   return {
@@ -226,7 +206,7 @@ function authorCell({ createdAt, createdBy }: NameVersion, format: (ms: number) 
 }
 
 function openLink(href: string | undefined, what: string): Child {
-  return href !== undefined && h('a.button', { href, rel: 'noreferrer', 'aria-label': `Open ${sanitize(what)}` }, 'Open')
+  return href !== undefined && outsideLink(href, 'Open', { class: 'button', 'aria-label': `Open ${sanitize(what)}` })
 }
 
 /** The address that visitors use. `undefined` while the site serves nothing. */

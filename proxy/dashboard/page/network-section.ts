@@ -5,6 +5,7 @@ import type { Cid, PinPlacement } from '../../../src/types.ts'
 import { actionButton, section } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
+import { store } from './store.ts'
 
 /** @returns the function that draws the section */
 export function networkSection(): (cid: Cid) => Child {
@@ -14,10 +15,10 @@ export function networkSection(): (cid: Cid) => Child {
     if (isChecking) return
     isChecking = true
     result = 'Looking it up, for at most half a minute…'
-    live.onChange()
+    store.onChange()
     result = await live.client.explain(cid, { network: true }).catch(error => `The check has failed: ${messageOf(error)}`)
     isChecking = false
-    live.onChange()
+    store.onChange()
   }
   return cid => {
     const body = typeof result === 'string' ? h('p.muted', sanitize(result)) : holderList(result)

@@ -5,6 +5,10 @@ import { HttpCalls } from '../../../src/client/calls.ts'
 import { ClientCalls } from '../../../src/client/client-calls.ts'
 import { FetchTransport } from '../../../src/client/fetch-transport.ts'
 import type { FormRequest, HttpReply, HttpRequest, HttpTarget } from '../../../src/client/transport.ts'
+import { ClusterError } from '../../../src/errors.ts'
+
+/** A peer is probed if an upload makes no progress for this time, and is given up if it does not answer within the timeout. */
+const probe = { intervalMs: 5_000, timeoutMs: 15_000 }
 
 /** The base URL of the REST API, without a trailing slash. */
 export const ownAddress = location.origin + location.pathname.replace(/\/webui(\/index\.html)?$/, '').replace(/\/+$/, '')
@@ -22,8 +26,8 @@ interface PageClientOptions {
   readonly others?: readonly string[]
   /** A token, or `user:password`. */
   readonly login?: string | null
-  /** Called after each successful response, with whether it came from the page's own address. */
-  readonly onAnswer?: (isOwn: boolean) => void
+  /** Called after each successful response, with the origin that has sent it. */
+  readonly onAnswer?: (origin: string) => void
 }
 
 export function pageClient({ others = [], login = null, onAnswer = () => {} }: PageClientOptions = {}): ClientCalls {
@@ -33,26 +37,50 @@ export function pageClient({ others = [], login = null, onAnswer = () => {} }: P
 }
 
 class PageTransport extends FetchTransport {
-  readonly #isOwn: boolean
-  readonly #onAnswer: (isOwn: boolean) => void
+  readonly #origin: string
+  readonly #onAnswer: (origin: string) => void
 
-  constructor(target: HttpTarget, onAnswer: (isOwn: boolean) => void) {
+  constructor(target: HttpTarget, onAnswer: (origin: string) => void) {
     super(target)
-    this.#isOwn = target.origin === location.origin
+    this.#origin = target.origin
     this.#onAnswer = onAnswer
   }
 
   override async request(request: HttpRequest): Promise<HttpReply> {
-    const reply = await super.request(this.#withOwnPageHeader(request))
-    if (reply.statusCode === 200) this.#onAnswer(this.#isOwn)
+    const send = () => super.request(this.#withOwnPageHeader(request))
+    // A browser ends all requests when an interface of its machine comes or goes. That says nothing about the peer.
+    const reply = await send().catch(error => (request.method === 'GET' && error instanceof TypeError ? send() : Promise.reject(error)))
+    if (reply.statusCode === 200) this.#onAnswer(this.#origin)
     return reply
   }
 
-  override upload(request: FormRequest): Promise<HttpReply> {
-    return super.upload(this.#withOwnPageHeader(request))
+  /** Copies may take hours, so an upload has no timeout. Without the probes it would never end if the peer freezes or its machine is gone. */
+  override async upload({ onProgress, signal, ...request }: FormRequest): Promise<HttpReply> {
+    const lost = new AbortController()
+    let progressAtMs = Date.now()
+    const check = async () => {
+      const beganAtMs = Date.now()
+      if (beganAtMs - progressAtMs < probe.intervalMs) return
+      try {
+        await super.request({ method: 'GET', path: '/health', headers: {}, signal: AbortSignal.timeout(probe.timeoutMs) })
+      } catch {
+        const message = `${this.#origin} has stopped answering, so it is not known whether the upload has arrived`
+        if (progressAtMs < beganAtMs) lost.abort(new ClusterError({ code: 'outcome_unknown' }, message))
+      }
+    }
+    const timer = setInterval(check, probe.intervalMs)
+    const watched: FormRequest = {
+      ...request,
+      signal: AbortSignal.any([lost.signal, ...(signal ? [signal] : [])]),
+      onProgress(progress) {
+        progressAtMs = Date.now()
+        onProgress?.(progress)
+      }
+    }
+    return super.upload(this.#withOwnPageHeader(watched)).finally(() => clearInterval(timer))
   }
 
   #withOwnPageHeader<R extends HttpRequest | FormRequest>(request: R): R {
-    return this.#isOwn ? { ...request, headers: { ...request.headers, [ownPageHeader]: '1' } } : request
+    return this.#origin === location.origin ? { ...request, headers: { ...request.headers, [ownPageHeader]: '1' } } : request
   }
 }

@@ -1,9 +1,9 @@
 /** The dialog that cordons, drains, pauses or removes a peer, with a preview of the consequences. */
 
 import { plannedCopiesOf } from '../../../src/status/capacity.ts'
-import { formatCount, fraction, joinNames, plural, sanitize } from '../../../src/status/format.ts'
-import type { MachineDuty, PlannedPeer } from '../../../src/types.ts'
-import { gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
+import { fraction, joinNames, plural, sanitize } from '../../../src/status/format.ts'
+import type { MachineDuty, PlannedPeer, StayingPins } from '../../../src/types.ts'
+import { changeLabel, gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
 import { button, cliHint, errorLine, labelledChoice, openDialog, toast, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'
 import { live, type Member } from './live.ts'
@@ -108,7 +108,7 @@ function choicesFor(member: Member): ReadonlyMap<Choice, ChoiceText> {
     return new Map([entry('maintenance', 'Maintenance for two hours', 'Wait for it: its pins are not copied elsewhere.'), remove])
   return new Map([
     entry('full', 'Normal operation', `Takes new pins, and keeps its ${copies}.`),
-    entry('cordoned', 'Cordon it', 'Takes no new pins, and keeps its copies. If it fails, others take over as usual.'),
+    entry('cordoned', 'Cordon it: no new pins', 'It keeps its copies. If it fails, others take over as usual.'),
     entry('maintenance', 'Maintenance for two hours', 'For updates and repairs. Its pins are not copied elsewhere while it is down.'),
     entry('drained', 'Drain it', 'Its copies move to other peers, as far as they can. Do this before you retire a machine.'),
     remove
@@ -140,15 +140,25 @@ function moves(member: Member, plan: readonly PlannedPeer[] | undefined, isRemov
   const refuses = isRemoval && h('p', 'If the only copy of a pin is here, or the majority would be lost, the cluster refuses.')
   if (plan === undefined || own === undefined) return [h('p.alarm', 'Could not find out what would move.'), refuses]
   const { losses, staying } = own
-  const { stuck = 0, named = [], everywhere = 0 } = staying ?? {}
   const moving = isRemoval
     ? `${plural(losses, 'copy is', 'copies are')} recreated on other peers.`
     : `${plural(losses, 'copy moves', 'copies move')}. Each stays until another peer has it, and you can stop at any time.`
-  const outcome = isRemoval ? `${stuck === 1 ? 'It' : 'They'} will have one copy fewer.` : `${stuck === 1 ? 'It stays' : 'They stay'} here.`
   const copies = plannedCopiesOf(plan)
   return [
-    h('p', losses === 0 ? 'Nothing moves.' : moving),
+    h('p', losses === 0 ? `No copy moves${isRemoval ? '' : ', but new pins go to other peers if they can'}.` : moving),
     copies && h(copies.fits ? 'p' : 'p.alarm', copies.text),
+    staying && stayingText(staying, isRemoval),
+    isDown(member) && losses > 0 && h('p.alarm', 'Its copies cannot be read now, so a pin that no other peer has cannot be copied.'),
+    refuses,
+    spaceAfter(member, plan, { losses, left: isRemoval ? null : staying && staying.stuck + staying.everywhere })
+  ]
+}
+
+/** Why pins cannot leave a peer, and what becomes of them. */
+export function stayingText({ stuck, named, everywhere }: StayingPins, isRemoval = false): Child {
+  const outcome = isRemoval ? `${stuck === 1 ? 'It' : 'They'} will have one copy fewer.` : `${stuck === 1 ? 'It stays' : 'They stay'} here.`
+  const fate = isRemoval ? 'will have one copy fewer' : 'cannot move to another. Removing this peer takes one of their copies away'
+  return [
     stuck > 0 &&
       h(
         'p',
@@ -156,11 +166,7 @@ function moves(member: Member, plan: readonly PlannedPeer[] | undefined, isRemov
         withPinLinks(`${named.join(', ')}${stuck > named.length ? ', …' : '.'}`, { isNamed: true }),
         ` ${outcome} Add a peer, free up space, or ask for fewer copies.`
       ),
-    everywhere > 0 &&
-      h('p', `${plural(everywhere, 'pin is', 'pins are')} on every peer, and so will ${isRemoval ? 'have one copy fewer' : 'stay here'}.`),
-    isDown(member) && losses > 0 && h('p.alarm', 'Its copies cannot be read now, so a pin that no other peer has cannot be copied.'),
-    refuses,
-    spaceAfter(member, plan, { losses, left: isRemoval ? null : staying && stuck + everywhere })
+    everywhere > 0 && h('p', `${plural(everywhere, 'pin is', 'pins are')} on every peer, and so ${fate}.`)
   ]
 }
 
@@ -175,7 +181,7 @@ function spaceAfter(
   { losses, left }: { readonly losses: number; readonly left: number | null | undefined }
 ): Child {
   const ownFoot =
-    left === null ? 'removed' : left === undefined ? `−${formatCount(losses)}` : left === 0 ? 'empty' : `keeps ${formatCount(left)}`
+    left === null ? 'removed' : left === undefined ? changeLabel({ gains: 0, losses }) : `keeps ${plural(left, 'copy', 'copies')}`
   const gauges = live.members.map(other => {
     const { used, max } = spaceOf(other)
     const { gains = 0, bytes } = plan.find(({ peer }) => peer === other.id) ?? {}
@@ -188,11 +194,11 @@ function spaceAfter(
       size: gaugeWidth(max),
       level: max === null ? 0 : fraction(used, max),
       after: max === null || after === undefined ? undefined : fraction(after, max),
-      foot: isOwn ? ownFoot : isUnreachable(other) ? 'unreachable' : isDown(other) ? 'Kubo unreachable' : `+${formatCount(gains)}`
+      foot: isOwn ? ownFoot : isUnreachable(other) ? 'unreachable' : isDown(other) ? 'Kubo unreachable' : changeLabel({ gains, losses: 0 })
     })
   })
   return [
     gaugeList(gauges, 'Space before and after'),
-    h('small', 'Dashed: an estimate of the space used after the moves and a garbage collection. Copies that are due anyway are included.')
+    h('small', 'The dashed line estimates how full each disk will be, once all pending copies are made and garbage is collected.')
   ]
 }

@@ -10,47 +10,48 @@ import {
   plural,
   sanitize
 } from '../../../src/status/format.ts'
-import { dutyLabel } from '../../../src/text/duty-label.ts'
-import type { ListedInvitation } from '../../../src/types.ts'
-import { balanceSection, offerBalance } from './balance.ts'
+import { offerBalance, watchBalance } from './balance.ts'
 import { movesLine } from './capacity-gauge.ts'
 import { actionButton, pageHeader, type TableRow, table } from './components.ts'
 import { h } from './dom.ts'
+import { watchDrains } from './drains.ts'
 import { invitationList, invite } from './invitations.ts'
 import { live, type Member, may } from './live.ts'
 import { isDown, isNearlyFull, isUnreachable, queueLabel, spaceLabel, spaceOf } from './member-state.ts'
-import { type Page, poll } from './page.ts'
+import type { Page } from './page.ts'
 import { changePeer } from './peer-change.ts'
+import { Query } from './store.ts'
 
 const pollMs = 30_000
 
 export function peersPage(): Page {
-  let invitations: readonly ListedInvitation[] = []
-  const read = async () => {
-    if (!may('administer') || live.overview?.leader === null) return
-    invitations = await live.client.invitations()
-    live.onChange()
-  }
-  const end = poll(pollMs, read)
+  const invitations = new Query({
+    intervalMs: pollMs,
+    isWanted: () => may('administer') && live.overview?.leader !== null,
+    read: signal => live.client.invitations({ signal })
+  })
+  const [drains, drawBalance] = [watchDrains(), watchBalance()]
   return {
-    end,
     draw() {
       const { members } = live
       const columns = ['Peer', 'State', 'Space', 'Copies', 'Queue', 'Version', ...(may('administer') ? [''] : [])]
       // A customer gets none of the figures.
       const shown = live.isRestricted ? 2 : columns.length
-      const rows = members.map(rowOf).map(({ key, cells }) => ({ key, cells: cells.slice(0, shown) }))
+      const rows = members
+        .map(member => rowOf(member, drains.labelOf(member)))
+        .map(({ key, cells }) => ({ key, cells: cells.slice(0, shown) }))
       return [
         pageHeader(
           titleOf(members),
           !live.isRestricted && faultTolerance(members),
           may('administer') && members.length > 1 && !live.overview?.balance && actionButton('Balance disks', offerBalance),
-          may('administer') && actionButton('Invite a peer', () => void invite().then(read), 'primary')
+          may('administer') && actionButton('Invite a peer', invite, 'primary')
         ),
+        drains.draw(),
+        drawBalance(),
         movesLine(),
         table(columns.slice(0, shown), rows),
-        balanceSection(),
-        invitationList(invitations, () => void read())
+        invitationList(invitations.value ?? [])
       ]
     }
   }
@@ -81,7 +82,7 @@ function faultTolerance(members: readonly Member[]): string {
   return `${amount.charAt(0).toUpperCase()}${amount.slice(1)}${members.some(isUnreachable) ? ' more' : ''} may fail${spare > 1 ? ' at once' : ''}, and pins can still be changed.`
 }
 
-function rowOf(member: Member): TableRow {
+function rowOf(member: Member, duty: string): TableRow {
   const { id, name, role, isVoter, tags = {}, pinned, info, kuboError, inspectionAgeMs, lagEntries } = member
   // One long line would squeeze the other columns.
   const fetching = member.fetching ? [formatDone(member.fetching), formatEstimate(member.fetching)] : []
@@ -93,7 +94,7 @@ function rowOf(member: Member): TableRow {
     ? [h('span.alarm', 'unreachable'), member.silentMs > 0 && h('small', `for ${durationInWords(member.silentMs)}`)]
     : kuboError !== ''
       ? h('span.alarm', 'Kubo unreachable')
-      : dutyLabel(member) || ((lagEntries ?? 0) > 100 ? 'catching up' : 'up to date')
+      : duty || ((lagEntries ?? 0) > 100 ? 'catching up' : 'up to date')
   const space = spaceLabel(member)?.join(' ') ?? 'unknown'
   const version = info?.version || '?'
   return {

@@ -75,7 +75,7 @@ interface Edited {
   readonly requests: readonly OwnedRequest[]
 }
 
-export function changeDialog(pin: Pin, { request, requests, onDone }: Edited & { readonly onDone: () => void }): void {
+export function changeDialog(pin: Pin, { request, requests }: Edited): void {
   const fields = pinFields(request)
   const submit = async (box: HTMLDialogElement) => {
     const { name = '', ...options } = fields.options()
@@ -89,7 +89,6 @@ export function changeDialog(pin: Pin, { request, requests, onDone }: Edited & {
     })
     box.close()
     toast('Saved.')
-    onDone()
   }
   const isOwn = live.isRestricted || request.owner === '' || request.owner === live.caller?.name
   const title = isOwn ? `Change this ${requests.length > 1 ? 'request' : 'pin'}` : `Change the request of ${sanitize(request.owner, 60)}`

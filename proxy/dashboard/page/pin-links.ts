@@ -5,6 +5,7 @@ import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid } from '../../../src/types.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
+import { store } from './store.ts'
 
 const namesMax = 500
 /** Empty while a name is being read, and for a pin without one. */
@@ -30,6 +31,6 @@ export async function readNames(cids: readonly Cid[]): Promise<void> {
 }
 
 function nameOf(cid: Cid): string {
-  if (!names.has(cid)) void readNames([cid]).then(() => live.onChange())
+  if (!names.has(cid)) void readNames([cid]).then(() => store.onChange())
   return names.get(cid) ?? ''
 }

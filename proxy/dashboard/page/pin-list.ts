@@ -2,7 +2,7 @@
  * Random access by index to the pins that match a query, over an API that has only cursors. To reach a distant index it searches by
  * timestamp: the number of pins that are older than a time gives the index at which the pins of that time begin.
  */
-import type { Cid, PinQuery, PinsPage, ShownPin } from '../../../src/types.ts'
+import type { PinQuery, PinsPage, ShownPin } from '../../../src/types.ts'
 
 const pageSize = 100
 /** Up to this distance, pages are read in sequence instead of searching by timestamp. */
@@ -49,15 +49,9 @@ export class IndexedPinList {
     return this.#pins.get(index)
   }
 
-  /** The indexes of those of these pins that are loaded, in ascending order. */
-  indexesOf(cids: ReadonlySet<Cid>): readonly number[] {
-    return cids.size === 0
-      ? []
-      : [...this.#pins].flatMap(([index, { cid }]) => (cids.has(cid) ? [index] : [])).sort((one, other) => one - other)
-  }
-
-  replace(index: number, pin: ShownPin): void {
-    this.#pins.set(index, pin)
+  /** All pins, once all are loaded. */
+  get whole(): readonly ShownPin[] | undefined {
+    return this.#pins.size === this.total ? [...this.#pins.values()] : undefined
   }
 
   /** Loads the missing pins from index `first` up to `end`, one call at a time. @returns whether anything may have changed */

@@ -1,9 +1,10 @@
 /** Summarizes the copies of a pin: one label for the pin, and one cell for each peer. */
 
 import { fraction, sanitize } from '../../../src/status/format.ts'
-import type { Cid, PeerId, PeerStatus, Pin, Status } from '../../../src/types.ts'
+import type { PeerId, PeerStatus, Pin, Status } from '../../../src/types.ts'
 import { h } from './dom.ts'
 import { live } from './live.ts'
+import { isDown } from './member-state.ts'
 
 /** `complete`: all copies exist, even if that is one. `short`: a holder is unreachable or missing. `unreachable`: no copy can be reached. */
 type Kind = 'complete' | 'busy' | 'short' | 'failed' | 'unreachable'
@@ -49,7 +50,7 @@ export function fetchedFraction(copy: PeerStatus | undefined): number {
 
 /** @param pin gives the wanted number of copies. Without it, that is the number of holders */
 export function summarizePin(reported: Copies, pin?: Pick<Pin, 'replicationMin' | 'replicationMax' | 'allocations'>): PinSummary {
-  const copies = withKuboOutages(reported)
+  const copies = withOutages(reported)
   const wanted = [...copies.values()].filter(copy => copyStateOf(copy) !== 'none')
   const of = (state: CopyState) => wanted.filter(copy => copyStateOf(copy) === state)
   const holders = [...copies].flatMap(([id, copy]) => (copyStateOf(copy) === 'none' ? [] : [id]))
@@ -69,12 +70,11 @@ export function summarizePin(reported: Copies, pin?: Pick<Pin, 'replicationMin' 
   return of('queued').length > 0 ? summary('busy', `${have} of ${want}, queued`) : summary('short', `${have} of ${want} copies`)
 }
 
-/** Counts a queued copy as unreachable if its Kubo is down: it is not making progress. */
-export function withKuboOutages(copies: Copies): Copies {
-  const isKuboDown = (id: PeerId) => live.overview?.peers.some(peer => peer.id === id && peer.kuboError !== '')
-  return new Map(
-    [...copies].map(([id, copy]) => [id, copyStateOf(copy) === 'queued' && isKuboDown(id) ? { ...copy, status: 'cluster_error' } : copy])
-  )
+/** Counts a copy as unreachable if its peer or its Kubo is down. The overview may know that sooner than the answer with the copies. */
+export function withOutages(copies: Copies): Copies {
+  const down = live.overview?.peers.filter(isDown).map(({ id }) => id) ?? []
+  const isLost = (id: PeerId, copy: PeerStatus) => down.includes(id) && copyStateOf(copy) !== 'none'
+  return new Map([...copies].map(([id, copy]) => [id, isLost(id, copy) ? { ...copy, status: 'cluster_error' } : copy]))
 }
 
 /** Members that share a Kubo have one copy. */
@@ -83,25 +83,20 @@ function kubosAmong(peers: readonly PeerId[]): number {
   return new Set(peers.map(id => shared.find(problem => problem.peers.includes(id)) ?? id)).size
 }
 
-/** One cell for each peer, in the order of the columns. @param isLarge also shows the percentage or the state as text */
-export function copyCells(reported: Copies, isLarge = false): readonly HTMLElement[] {
-  const copies = withKuboOutages(reported)
+/** One cell for each peer, in the order of the columns. */
+export function copyCells(reported: Copies): readonly HTMLElement[] {
+  const copies = withOutages(reported)
   return live.members.map(({ id, name }) => {
     const copy = copies.get(id)
     const state = copyStateOf(copy)
     const percent = state === 'pinning' && fetchedFraction(copy) > 0 ? `${Math.floor(100 * fetchedFraction(copy))} %` : ''
     const description = `${sanitize(name, 60)}: ${state === 'none' ? 'not a holder' : state}${percent && `, ${percent}`}`
     const level = state === 'pinning' ? `${Math.round(100 * fetchedFraction(copy))}%` : undefined
-    const text = percent || (state === 'none' || state === 'pinned' || state === 'pinning' ? '' : state)
     return h(
       'span',
-      { role: isLarge ? null : 'gridcell', title: description },
+      { role: 'gridcell', title: description },
       h(`i.cell.${state}` as 'i', { '--level': level, 'aria-hidden': 'true' }),
-      isLarge ? h('span.progress', text) : null,
       h('span.visually-hidden', description)
     )
   })
 }
-
-/** Sizes in bytes that earlier responses contained, for pages whose own responses lack them. */
-export const knownSizes = new Map<Cid, number>()

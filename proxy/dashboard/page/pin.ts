@@ -22,27 +22,19 @@ import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, OwnedRequest, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
 import { addDialog } from './add-pins.ts'
 import { gauge, gaugeLabel, gaugeList } from './capacity-gauge.ts'
-import { actionButton, copyButton, pageHeader, section, skeleton, toast, tryChange } from './components.ts'
+import { actionButton, copyButton, outsideLink, pageHeader, section, skeleton, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { gatewayLink } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
 import { nameHref } from './name-dialogs.ts'
 import { networkSection } from './network-section.ts'
 import { effectOfAll, isOwn, ownersAmong } from './owners.ts'
-import { type Page, poll } from './page.ts'
+import type { Page } from './page.ts'
 import { changeDialog } from './pin-changes.ts'
-import {
-  type Copies,
-  type CopyState,
-  copyStateOf,
-  fetchedFraction,
-  knownSizes,
-  type PinSummary,
-  summarizePin,
-  withKuboOutages
-} from './pin-summary.ts'
+import { type Copies, type CopyState, copyStateOf, fetchedFraction, type PinSummary, summarizePin, withOutages } from './pin-summary.ts'
 import { copiesOutside } from './published.ts'
 import { describeCopies, requestsSection } from './request-list.ts'
+import { Query } from './store.ts'
 import { describeRemoval, trashHref } from './trash-filter.ts'
 import { unpin } from './unpin.ts'
 
@@ -55,6 +47,7 @@ interface PinDetails {
   readonly placement: PinPlacement | undefined
   /** The copies of followers, as text. */
   readonly outside?: string | undefined
+  readonly size?: number | undefined
   readonly version?: SiteVersion | undefined
 }
 
@@ -65,68 +58,39 @@ interface SiteVersion {
 
 /** The latest requests that the history lists. */
 const historyRequestsMax = 5
-const pollMs = 2_000
-/** Only every n-th poll is made while the feed reports the copies, and for a complete pin. */
-const [pollsWithFeed, pollsWhenComplete] = [8, 15]
+const pollMs = { unsettled: 2_000, settled: 10_000 }
 
 export function pinPage(text: string): Page {
   const cid = tryCid(text)
-  const owner = {}
-  let details: PinDetails | undefined
-  let isSettled = false
-  let polls = 0
-  let reads = 0
-  const read = async () => {
-    // The feed is silent when a fetch stalls, and its time left must go then.
-    const hasEstimate = details?.copies.values().some(({ progress }) => progress?.bytesPerSecond !== undefined)
-    const every = isSettled ? pollsWhenComplete : live.hasFeed && !hasEstimate ? pollsWithFeed : 1
-    if (cid === undefined || polls++ % every !== 0) return
-    const turn = ++reads
-    const fresh = await readPin(cid, details?.placement)
-    // A later read may have overtaken this one.
-    if (turn !== reads) return
-    details = fresh
-    isSettled = details.pin === null || summarizePin(details.copies, details.pin).kind === 'complete'
-    live.watch(owner, isSettled ? [] : [cid], (_cid, peer, copy) => {
-      if (details) details = { ...details, copies: new Map([...details.copies, [peer, copy]]) }
-    })
-    live.onChange()
-  }
-  const stop = poll(pollMs, read)
-  const end = () => {
-    stop()
-    live.watch(owner, [], () => {})
-  }
-  const reload = () => {
-    isSettled = false
-    polls = 0
-    void read()
-  }
-  const drawRequests = requestsSection(reload)
+  if (cid === undefined)
+    return { draw: () => [pageHeader('This is not a CID.', 'A CID begins with baf or Qm.'), h('a', { href: '#/pins' }, 'All pins')] }
+  const query: Query<PinDetails> = new Query<PinDetails>({
+    intervalMs: ({ pin, copies }) => pollMs[pin === null || summarizePin(copies, pin).kind === 'complete' ? 'settled' : 'unsettled'],
+    key: () => live.overview?.pins,
+    read: () => readPin(cid, query.value)
+  })
+  const drawRequests = requestsSection()
   const drawNetwork = networkSection()
   return {
-    end,
     draw: () => {
-      if (cid === undefined)
-        return [pageHeader('This is not a CID.', 'A CID begins with baf or Qm.'), h('a', { href: '#/pins' }, 'All pins')]
+      const details = query.value
       if (details === undefined) return pageHeader(skeleton(240), '')
-      return details.pin === null
-        ? notPinnedView(cid, details.removal)
-        : [pinView(details.pin, details, { reload, drawRequests }), drawNetwork(cid)]
+      return details.pin === null ? notPinnedView(cid, details.removal) : [pinView(details.pin, details, drawRequests), drawNetwork(cid)]
     }
   }
 }
 
-async function readPin(cid: Cid, before: PinPlacement | undefined): Promise<PinDetails> {
+async function readPin(cid: Cid, before: PinDetails | undefined): Promise<PinDetails> {
   try {
     // The requests are read after the pin, so its version never covers an owner that the page does not show.
-    const [{ pin, requests }, status, placement, outside] = await Promise.all([
+    const [{ pin, requests }, status, placement, outside, size] = await Promise.all([
       live.client.allocation(cid).then(async pin => ({ pin, requests: await live.client.requests(pin.cid) })),
       live.client.status(cid),
-      before ?? live.client.explain(cid).catch(() => undefined),
-      copiesOutside(cid)
+      live.client.explain(cid).catch(() => undefined),
+      copiesOutside(cid),
+      before?.size ?? live.client.findPins({ cid, limit: 1 }).then(({ pins }) => pins[0]?.size ?? undefined)
     ])
-    return { pin, requests, copies: status.peers, placement, outside, version: await versionAmong(requests) }
+    return { pin, requests, copies: status.peers, placement, outside, size, version: await versionAmong(requests) }
   } catch (error) {
     if (!isFault(error, 'not_pinned')) throw error
     const [removal] = await Array.fromAsync(live.client.trash({ cids: [cid], limit: 1 })).catch(() => [])
@@ -160,34 +124,28 @@ function removalText(removal: TrashedRequest | undefined): string {
   return `It ${describeRemoval(removal)}. ${heldUntil === null ? `After a removal, ${collected}` : `Its content is held until ${formatDateTime(heldUntil)}.`}`
 }
 
-interface PinViewParts {
-  readonly reload: () => void
-  readonly drawRequests: ReturnType<typeof requestsSection>
-}
-
 function pinView(
   pin: Pin,
-  { requests, copies: reported, placement, outside, version }: PinDetails,
-  { reload, drawRequests }: PinViewParts
+  { requests, copies: reported, placement, outside, version, size: knownSize }: PinDetails,
+  drawRequests: ReturnType<typeof requestsSection>
 ): Child {
-  const copies = withKuboOutages(reported)
+  const copies = withOutages(reported)
   const { cid, name } = pin
   const summary = summarizePin(copies, pin)
-  const size = knownSizes.get(cid) ?? [...copies.values()].map(({ progress }) => progress?.size).find(one => one !== undefined)
+  const size = knownSize ?? [...copies.values()].map(({ progress }) => progress?.size).find(one => one !== undefined)
   const link = gatewayLink(cid)
   const owners = ownersAmong(requests)
   const [only] = requests.length === 1 ? requests : []
   const remove = (isAll: boolean) => {
     location.hash = '#/pins'
-    void unpin([pin], { isAll, shownOwners: owners.names, onKept: () => live.onChange() })
+    void unpin([pin], { isAll, shownOwners: owners.names })
   }
   const recover = async () => {
     toast('Every holder checks its copy, and fetches missing blocks.')
-    if (await tryChange(() => live.client.recover(cid))) reload()
+    await tryChange(() => live.client.recover(cid))
   }
   const stop = async () => {
     if (await tryChange(() => live.client.cancel(cid))) toast('Fetching stopped. Existing copies stay.', () => void recover())
-    reload()
   }
   const mainAction =
     summary.kind === 'busy' ? actionButton('Stop fetching', () => void stop()) : actionButton('Try again', () => void recover())
@@ -200,10 +158,10 @@ function pinView(
   unpinAll.setAttribute('aria-describedby', 'unpin-effect')
   const actions = [
     copyButton(link ?? `ipfs://${cid}`, 'Copy link'),
-    link !== undefined && h('a', { href: link, rel: 'noreferrer' }, 'Open'),
+    link !== undefined && outsideLink(link, 'Open'),
     may('pin') && [
       summary.kind !== 'complete' && mainAction,
-      only && !version && actionButton('Change…', () => changeDialog(pin, { request: only, requests, onDone: reload })),
+      only && !version && actionButton('Change…', () => changeDialog(pin, { request: only, requests })),
       requests.some(isOwn) && actionButton('Unpin', () => remove(false)),
       effect && unpinAll
     ]

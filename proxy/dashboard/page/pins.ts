@@ -1,35 +1,31 @@
-/** The Pins page: a searchable virtual list of any number of pins, with the recently added ones on top. */
+/** The Pins page: a searchable virtual list of any number of pins. */
 
-import { messageOf } from '../../../src/errors.ts'
 import { requestsOf, versionNumberOf } from '../../../src/pin-requests.ts'
 import { formatBytes, formatCount, plural, sanitize, shortId, timeAgo } from '../../../src/status/format.ts'
 import { tryCidPattern } from '../../../src/text/cid-pattern.ts'
 import { tryCid } from '../../../src/text/codec.ts'
-import type { Cid, PeerId, PeerStatus, Pin, PinQuery, ShownPin } from '../../../src/types.ts'
-import { addDialog, dismiss, type RecentPin, recentPins } from './add-pins.ts'
+import type { Cid, PeerId, PinQuery, ShownPin } from '../../../src/types.ts'
+import { addDialog } from './add-pins.ts'
 import { hasManyPeers, shortNames } from './capacity-gauge.ts'
-import { actionButton, asSentence, button, copyButton, tabs } from './components.ts'
+import { actionButton, button, tabs } from './components.ts'
 import { type Child, h, update } from './dom.ts'
 import { firstSteps } from './first-steps.ts'
-import { gatewayLink } from './gateway-links.ts'
 import { live, may } from './live.ts'
 import { isUnreachable } from './member-state.ts'
 import { describeOwners, effectOfAll, ownerField, ownersOfRow, requestsIn } from './owners.ts'
 import type { Page } from './page.ts'
 import { copiesDialog, recoverPins } from './pin-changes.ts'
 import { IndexedPinList } from './pin-list.ts'
-import { copyCells, knownSizes, summarizePin } from './pin-summary.ts'
+import { copyCells, summarizePin } from './pin-summary.ts'
 import { failedPinCount } from './problems.ts'
+import { Query } from './store.ts'
 import { unpin } from './unpin.ts'
 import { virtualList } from './virtual-list.ts'
 
 const narrow = matchMedia('(max-width: 860px)')
 const debounceMs = 200
-/** Poll intervals: while a visible row is still being pinned, and otherwise. */
-const busyPollMs = { withFeed: 15_000, withoutFeed: 2_500 }
-const idlePollMs = 20_000
-/** Rows for recently added pins. Further ones are only counted. */
-const recentRowsMax = 6
+/** Poll intervals: while a visible row is being pinned, at the top of the whole list, and where a reading costs more. */
+const pollMs = { busy: 2_500, top: 5_000, elsewhere: 20_000 }
 
 const filters = {
   all: { text: 'All', none: 'No pins.' },
@@ -58,21 +54,19 @@ export class PinsPage implements Page {
   #peer: PeerId | undefined
   /** Only the requests of this token are listed, changed and removed. Another owner is another page, without the selection. */
   readonly #owner: string | undefined
-  /** No name matched the search, so it is treated as a CID pattern. */
-  #isByCid = false
-  #list: IndexedPinList
+  readonly #query: Query<IndexedPinList> = new Query<IndexedPinList>({
+    intervalMs: list => pollMs[this.#isBusy(list) ? 'busy' : this.#isFiltered || this.#rows.range[0] > 0 ? 'elsewhere' : 'top'],
+    key: () => {
+      // The newest pins are on top, so a new one would shift the rows of a user who has scrolled down.
+      const counts: Partial<Record<Filter, number>> = { ...live.shortage, failed: failedPinCount() }
+      return this.#rows.range[0] === 0 && `${live.overview?.pins} ${counts[this.#filter]}`
+    },
+    read: signal => this.#read(signal)
+  })
   /** The row with the keyboard focus. */
   #focusedRow = 0
   readonly #selected = new Map<Cid, ShownPin>()
-  readonly #removed = new Set<Cid>()
-  /** Indexes of the list that get no row, see {@link #hidden}. */
-  #gaps: readonly number[] = []
-  /** The pin counts when the list was read. A change means that it is stale. */
-  #counts = ''
   #debounce: ReturnType<typeof setTimeout> | undefined
-  #failure = ''
-  #readMs = 0
-  readonly #timer = setInterval(() => void this.#poll(), 1_000)
 
   readonly #title = h('h1')
   readonly #matchCount = h('p.muted', { role: 'status' })
@@ -85,7 +79,6 @@ export class PinsPage implements Page {
   })
   readonly #tabs = h('div')
   readonly #columnHeaders = h('div.row.column-headers', { 'aria-hidden': 'true' })
-  readonly #recent = h('div.recent', { role: 'region', 'aria-label': 'Just added' })
   readonly #emptyState = h('div.empty-state', { hidden: true })
   readonly #grid = h('div.scroll', { role: 'grid', tabindex: 0, 'aria-label': 'Pins', 'aria-multiselectable': 'true' })
   readonly #selectionBar = h('div.selection-bar.toolbar', { hidden: true, role: 'toolbar', 'aria-label': 'Selected pins' })
@@ -94,7 +87,8 @@ export class PinsPage implements Page {
     () => (narrow.matches ? 60 : 36),
     index => this.#row(index)
   )
-  readonly #frame = h('div.pins', this.#columnHeaders, this.#recent, this.#emptyState, this.#grid, this.#selectionBar)
+  readonly #frame = h('div.pins', { 'data-key': 'pins' }, this.#columnHeaders, this.#emptyState, this.#grid, this.#selectionBar)
+  /** They have keys, so that the nodes of the first steps are never patched into them. */
   readonly #nodes: readonly HTMLElement[]
 
   constructor(params: URLSearchParams) {
@@ -112,12 +106,10 @@ export class PinsPage implements Page {
     this.#grid.addEventListener('scroll', () => void this.#load())
     const search = h('div.search', this.#input, h('kbd', { 'aria-hidden': 'true' }, '/'))
     this.#nodes = [
-      h('div.section-header', this.#title, this.#matchCount),
-      h('div.toolbar', search, !live.isRestricted && this.#ownerFilter(), this.#tabs),
+      h('div.section-header', { 'data-key': 'title' }, this.#title, this.#matchCount),
+      h('div.toolbar', { 'data-key': 'filters' }, search, !live.isRestricted && this.#ownerFilter(), this.#tabs),
       this.#frame
     ]
-    this.#list = this.#newList()
-    void this.#load()
   }
 
   #ownerFilter(): Child {
@@ -140,15 +132,13 @@ export class PinsPage implements Page {
   }
 
   end(): void {
-    live.watch(this, [], () => {})
-    clearInterval(this.#timer)
     clearTimeout(this.#debounce)
     this.#rows.end()
   }
 
   draw(): Child {
     const pins = live.overview?.pins ?? 0
-    if (pins === 0 && recentPins.length === 0 && this.#list.total === 0) return firstSteps()
+    if (pins === 0 && !this.#query.value?.total) return firstSteps()
     const { members } = live
     const failed = failedPinCount()
     update(this.#title, [plural(pins, 'pin'), h('span.muted', titleSuffix(failed))])
@@ -162,14 +152,7 @@ export class PinsPage implements Page {
     )
     update(this.#columnHeaders, [...titles, ...names])
     this.#drawTabs()
-    this.#drawRecentPins()
-    this.#drawSelectionBar()
-    // The newest pins are on top, so a new one shifts all others.
-    const counts: Partial<Record<Filter, number>> = { ...live.shortage, failed }
-    const currentCounts = `${pins} ${counts[this.#filter]}`
-    if (currentCounts !== this.#counts && this.#counts !== '' && this.#rows.range[0] === 0) void this.#reload()
-    this.#counts = currentCounts
-    this.#drawRows()
+    this.#drawSelection()
     return this.#nodes
   }
 
@@ -187,20 +170,34 @@ export class PinsPage implements Page {
     this.#search = search
     this.#filter = filter
     this.#peer = undefined
-    this.#isByCid = false
-    this.#counts = ''
     this.#focusedRow = 0
-    this.#list = this.#newList()
+    // An action must not affect pins that are no longer shown.
+    this.#selected.clear()
+    this.#query.clear()
     this.#rows.scrollTo(0)
     history.replaceState(null, '', this.#address(this.#owner))
     this.draw()
-    void this.#load()
+    void this.#query.refresh()
   }
 
-  #newList(): IndexedPinList {
+  /** Reads the visible rows. A search that matches no name is tried as the beginning of a CID. */
+  async #read(signal: AbortSignal): Promise<IndexedPinList> {
+    const cid = tryCid(this.#search) ?? this.#search
+    let list = this.#newList(this.#search === '' ? {} : { search: this.#search }, signal)
+    await list.load(...this.#rows.range)
+    if (list.total === 0 && tryCidPattern(cid) !== undefined) list = this.#newList({ cid }, signal)
+    // The user may have scrolled meanwhile.
+    await list.load(...this.#rows.range)
+    const { whole } = list
+    for (const cid of whole && !signal.aborted ? [...this.#selected.keys()] : [])
+      if (!whole?.some(pin => pin.cid === cid)) this.#selected.delete(cid)
+    return list
+  }
+
+  #newList(search: PinQuery, signal: AbortSignal): IndexedPinList {
     const chosen = filters[this.#filter]
     const query: PinQuery = {
-      ...(this.#search !== '' && (this.#isByCid ? { cid: tryCid(this.#search) ?? this.#search } : { search: this.#search })),
+      ...search,
       ...(this.#filter === 'failed' && live.failedQuery),
       ...('status' in chosen && { status: chosen.status }),
       ...('isWeakest' in chosen && { isWeakest: true }),
@@ -208,119 +205,58 @@ export class PinsPage implements Page {
       ...(this.#peer && { peer: this.#peer }),
       ...(this.#owner && { owner: this.#owner })
     }
-    return new IndexedPinList(query, asked => live.client.findPins(asked))
+    return new IndexedPinList(query, asked => live.client.findPins({ ...asked, signal }))
   }
 
-  /** Reloads the list, and shows the old one until the new one has arrived. */
-  async #reload(): Promise<void> {
-    const [before, list] = [this.#list, this.#newList()]
-    const [first, end] = this.#rows.range
-    await list.load(first, Math.max(end, 1)).catch(() => {})
-    if (list.total === undefined || before !== this.#list) return
-    this.#list = list
-    this.#readMs = Date.now()
-    this.#drawRows(() => true)
-    // The user may have scrolled meanwhile.
-    await this.#load()
-  }
-
+  /** Loads the rows that scrolling has brought into view. */
   async #load(): Promise<void> {
-    const list = this.#list
     try {
-      const [first, end] = this.#rows.range
-      const isChanged = await list.load(this.#indexOfRow(first), this.#indexOfRow(Math.max(end, 1)) + this.#gaps.length)
-      if (list !== this.#list) return
-      this.#failure = ''
-      if (!isChanged) return
-      this.#readMs = Date.now()
-      this.#findCid(list)
-      this.#drawRows(() => true)
-      // The user may have scrolled meanwhile.
-      await this.#load()
-    } catch (error) {
-      this.#failure = asSentence(messageOf(error))
-      this.#drawRows()
+      while (await this.#query.value?.load(...this.#rows.range)) this.#drawRows()
+    } catch {
+      // The next reading shows the failure, if it lasts.
+      this.#query.invalidate()
     }
   }
 
-  /** Falls back to a search by CID if no name matches. */
-  #findCid(list: IndexedPinList): void {
-    if (list.total !== 0 || this.#isByCid) return
-    const cid = tryCid(this.#search) ?? this.#search
-    if (tryCidPattern(cid) === undefined) return
-    this.#isByCid = true
-    this.#list = this.#newList()
-  }
-
-  async #poll(): Promise<void> {
-    if (document.hidden || live.connection !== 'live' || this.#list.total === undefined) return
+  #isBusy(list: IndexedPinList): boolean {
     const [first, end] = this.#rows.range
-    const visible = Array.from({ length: end - first }, (_, at) => this.#list.at(this.#indexOfRow(first + at))).filter(
-      pin => pin !== undefined
-    )
-    const busy = visible.filter(({ copies }) => summarizePin(copies).kind === 'busy').map(({ cid }) => cid)
-    const isBusy = busy.length > 0
-    live.watch(this, busy, (cid, peer, copy) => this.#onCopyChange(cid, peer, copy))
-    if (Date.now() - this.#readMs < (isBusy ? busyPollMs[live.hasFeed ? 'withFeed' : 'withoutFeed'] : idlePollMs)) return
-    this.#readMs = Date.now()
-    await this.#reload()
-  }
-
-  #onCopyChange(cid: Cid, peer: PeerId, copy: PeerStatus): void {
-    for (const index of this.#list.indexesOf(new Set([cid]))) {
-      const pin = this.#list.at(index)
-      if (pin) this.#list.replace(index, { ...pin, copies: new Map([...pin.copies, [peer, copy]]) })
-    }
-    this.#drawRows(() => true)
-  }
-
-  /** Pins that get no row: those that are shown on top as recently added, and those that were just unpinned. */
-  #hidden(): ReadonlySet<Cid> {
-    const added = this.#isFiltered ? [] : recentPins.flatMap(({ cid }) => cid ?? [])
-    return new Set([...added, ...this.#removed])
+    const visible = Array.from({ length: end - first }, (_, at) => list.at(first + at))
+    return visible.some(pin => pin && summarizePin(pin.copies).kind === 'busy')
   }
 
   get #isFiltered(): boolean {
     return this.#search !== '' || this.#filter !== 'all' || this.#peer !== undefined || this.#owner !== undefined
   }
 
-  #indexOfRow(row: number): number {
-    return this.#gaps.reduce((index, gap) => (gap <= index ? index + 1 : index), row)
-  }
-
-  #drawRows(isStale?: (index: number) => boolean): void {
-    const gaps = this.#list.indexesOf(this.#hidden())
-    const haveGapsChanged = gaps.join() !== this.#gaps.join()
-    this.#gaps = gaps
-    const { total, isTotalExact, matches } = this.#list
-    const length = Math.max(0, (total ?? 0) - gaps.length)
-    this.#rows.show(length, haveGapsChanged ? () => true : isStale)
+  #drawRows(): void {
+    const { total, isTotalExact, matches = 0 } = this.#query.value ?? {}
+    const length = total ?? 0
+    this.#rows.show(length)
     this.#grid.setAttribute('aria-rowcount', String(length))
     const isSearch = this.#isFiltered
     const onPeer = this.#peer && `${this.#filter === 'failed' ? 'failed ' : ''}on ${sanitize(live.nameOf(this.#peer), 40)}`
     const what = onPeer ?? (this.#filter === 'unreachable' ? 'cannot be read now' : 'found')
     const whose = this.#owner === undefined ? '' : ` of ${sanitize(this.#owner, 60)}`
-    const found = `${isTotalExact ? '' : 'at least '}${plural(Math.max(0, matches - gaps.length), 'pin')}${whose} ${what}`
-    this.#matchCount.textContent = !isSearch || this.#failure !== '' ? '' : total === undefined ? 'Searching…' : found
-    this.#grid.hidden = total !== undefined && length === 0
-    this.#drawEmptyState(total !== undefined && length === 0 && (isSearch || recentPins.length === 0))
+    const found = `${isTotalExact ? '' : 'at least '}${plural(matches, 'pin')}${whose} ${what}`
+    this.#matchCount.textContent = !isSearch || this.#query.failure !== '' ? '' : total === undefined ? 'Searching…' : found
+    this.#grid.hidden = total === 0
+    this.#drawEmptyState(total === 0)
   }
 
   #drawEmptyState(isEmpty: boolean): void {
     const cid = tryCid(this.#search)
-    const noMatch = `No pin has this in its name${this.#isByCid ? ', or at the beginning of its CID' : ''}.`
+    const noMatch = `No pin has this in its name${this.#query.value?.query.cid ? ', or at the beginning of its CID' : ''}.`
     const none = cid ? 'This is not pinned.' : this.#search !== '' ? noMatch : filters[this.#filter].none
-    const text = this.#failure || (this.#owner === undefined ? none : `No pin of ${this.#owner} was found.`)
-    this.#emptyState.hidden = !isEmpty && this.#failure === ''
+    const text = this.#owner === undefined ? none : `No pin of ${this.#owner} was found.`
+    this.#emptyState.hidden = !isEmpty
     update(this.#emptyState, [h('h2', sanitize(text)), cid && may('pin') && actionButton('Pin it', () => addDialog(cid), 'primary')])
   }
 
   #row(index: number): HTMLElement {
-    const pin = this.#list.at(this.#indexOfRow(index))
+    const pin = this.#query.value?.at(index)
     if (pin === undefined)
       return h('div.row.loading', { role: 'row', 'aria-rowindex': index + 1 }, h('span'), h('span.name', { role: 'gridcell' }, '…'))
     const { cid, name, size, timestamp, copies } = pin
-    if (size !== null) knownSizes.set(cid, size)
     const { label, kind } = summarizePin(copies, pin)
     const isSelected = this.#selected.has(cid)
     const box = h('input', {
@@ -367,7 +303,7 @@ export class PinsPage implements Page {
     update(this.#selectionBar, [
       h('span', `${plural(pins.length, 'pin')} selected`),
       actionButton('Try again', () => void recoverPins(pins).then(done)),
-      actionButton('Copies…', () => copiesDialog(pins, { owner: this.#owner, onDone: () => void this.#reload().then(done) })),
+      actionButton('Copies…', () => copiesDialog(pins, { owner: this.#owner, onDone: done })),
       actionButton('Unpin', () => this.#unpin(pins)),
       this.#owner === undefined && effect && actionButton('Unpin for all', () => this.#unpin(pins, { isAll: true })),
       button('Cancel', done),
@@ -383,19 +319,13 @@ export class PinsPage implements Page {
 
   #drawSelection(): void {
     this.#drawSelectionBar()
-    this.#drawRows(() => true)
+    this.#drawRows()
   }
 
   #unpin(pins: readonly ShownPin[], { isAll = false } = {}): void {
-    for (const { cid } of pins) this.#removed.add(cid)
     this.#selected.clear()
     this.#drawSelection()
-    const onKept = (kept: readonly Pin[]) => {
-      for (const { cid } of kept) this.#removed.delete(cid)
-      this.#drawSelection()
-      void this.#reload()
-    }
-    void unpin(pins, { owner: this.#owner, isAll, shownOwners: pins.flatMap(pin => ownersOfRow(pin).names), onKept })
+    void unpin(pins, { owner: this.#owner, isAll, shownOwners: pins.flatMap(pin => ownersOfRow(pin).names) })
   }
 
   #onKey(event: KeyboardEvent): void {
@@ -411,13 +341,13 @@ export class PinsPage implements Page {
       k: -1
     }
     const step = steps[event.key]
-    const pin = this.#list.at(this.#indexOfRow(this.#focusedRow))
+    const pin = this.#query.value?.at(this.#focusedRow)
     if (event.ctrlKey || event.metaKey || event.altKey || event.target !== this.#grid) return
     if (step !== undefined) {
-      this.#focusedRow = Math.max(0, Math.min((this.#list.total ?? 1) - this.#gaps.length - 1, this.#focusedRow + step))
+      this.#focusedRow = Math.max(0, Math.min((this.#query.value?.total ?? 1) - 1, this.#focusedRow + step))
       this.#rows.scrollTo(this.#focusedRow)
       this.#grid.setAttribute('aria-activedescendant', `pin-${this.#focusedRow}`)
-      this.#drawRows(() => true)
+      this.#drawRows()
       void this.#load()
     } else if (pin === undefined) return
     else if (event.key === 'Enter') location.hash = `#/pins/${pin.cid}`
@@ -429,13 +359,6 @@ export class PinsPage implements Page {
 
   #onDelete(focused: ShownPin): void {
     this.#unpin(this.#selected.size > 0 ? [...this.#selected.values()] : [focused])
-  }
-
-  #drawRecentPins(): void {
-    const rest = recentPins.length - recentRowsMax
-    const more = rest > 0 && h('p.muted.more', { 'data-key': 'more' }, `and ${formatCount(rest)} more`)
-    update(this.#recent, [recentPins.slice(0, recentRowsMax).map(recentPinRow), more])
-    this.#recent.hidden = recentPins.length === 0 || this.#isFiltered
   }
 }
 
@@ -476,34 +399,4 @@ function titleSuffix(failed: number): string {
 /** The lists of problems cover the whole cluster, which a token with a prefix does not see. */
 function shownFilters(): readonly Filter[] {
   return (Object.keys(filters) as Filter[]).filter(filter => !live.isRestricted || !problemFilters.includes(filter))
-}
-
-/** A taller row, with the progress of each peer in its column. */
-function recentPinRow(recent: RecentPin): HTMLElement {
-  const { key, name, cid, size, sent, copies, failure, hidden } = recent
-  const { label, kind } = summarizePin(copies)
-  const link = cid && gatewayLink(cid)
-  const title = name === '' ? (cid ? shortId(cid) : 'No name') : h('bdi', sanitize(name))
-  const isUploading = cid === undefined
-  const uploadState = sent < 1 ? `Uploading ${Math.floor(sent * 100)} %` : 'Making copies'
-  const state = failure !== '' ? 'Not added' : isUploading ? uploadState : label
-  return h(
-    'div.row',
-    { 'data-key': key },
-    h('span'),
-    h(
-      'span.name',
-      cid ? h('a', { href: `#/pins/${cid}` }, title) : h('b', title),
-      link && copyButton(link, 'Copy link'),
-      hidden.length > 0 &&
-        h('span.muted.reason', { title: sanitize(hidden.join(', '), 600) }, `${plural(hidden.length, 'hidden file')} skipped`),
-      failure !== '' && h('span.alarm.reason', { title: sanitize(failure, 600) }, sanitize(failure)),
-      (failure !== '' || kind === 'complete' || isUploading) &&
-        button(sent < 1 && failure === '' ? 'Stop' : 'Close', () => dismiss(recent), 'quiet')
-    ),
-    h('span.num', size === undefined ? '' : formatBytes(size)),
-    h('span.num', 'just now'),
-    h(failure === '' ? 'span.state' : 'span.state.alarm', state),
-    copyCells(copies, true)
-  )
 }

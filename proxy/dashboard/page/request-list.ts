@@ -15,7 +15,7 @@ import { unpin } from './unpin.ts'
 const metadataMax = 4
 
 /** @returns a function that draws the section. It remembers the search among many requests */
-export function requestsSection(reload: () => void): (pin: Pin, requests: readonly OwnedRequest[]) => Child {
+export function requestsSection(): (pin: Pin, requests: readonly OwnedRequest[]) => Child {
   let rowOf: (request: OwnedRequest) => TableRow
   let columns: readonly string[]
   const list = shortList<OwnedRequest>({
@@ -29,10 +29,10 @@ export function requestsSection(reload: () => void): (pin: Pin, requests: readon
     const hasActions = may('pin') && (requests.length > 1 || !requests.every(one => isOwn(one) || isVersion({ key: one.id })))
     const actionsOf = (request: OwnedRequest) => {
       const label = sanitize(request.name, 60) || 'without a name'
-      const remove = () => void unpin([pin], { request, onKept: reload }).then(reload)
+      const remove = () => void unpin([pin], { request })
       return h(
         'div.toolbar',
-        actionButton('Change…', () => changeDialog(pin, { request, requests, onDone: reload }), '', `Change… the request ${label}`),
+        actionButton('Change…', () => changeDialog(pin, { request, requests }), '', `Change… the request ${label}`),
         actionButton('Remove', remove, '', `Remove the request ${label}`)
       )
     }

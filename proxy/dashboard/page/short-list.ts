@@ -3,7 +3,7 @@
 import { formatCount } from '../../../src/status/format.ts'
 import { button } from './components.ts'
 import { type Child, h } from './dom.ts'
-import { live } from './live.ts'
+import { store } from './store.ts'
 
 interface ShortListOptions<Item> {
   /** Of the search field. */
@@ -21,11 +21,11 @@ export function shortList<Item>({ label, pageSize, textOf, draw }: ShortListOpti
   const oninput = ({ target }: Event) => {
     search = (target as HTMLInputElement).value.trim().toLowerCase() // the search field
     shownMax = pageSize
-    live.onChange()
+    store.onChange()
   }
   const more = () => {
     shownMax += 5 * pageSize
-    live.onChange()
+    store.onChange()
   }
   return items => {
     const found = search === '' ? items : items.filter(item => textOf(item).toLowerCase().includes(search))

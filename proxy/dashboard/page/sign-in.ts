@@ -1,7 +1,15 @@
-/** The sign-in form, for a cluster that requires a password or a token. */
-import { pageHeader } from './components.ts'
+/** The sign-in form, and the end of a login. That loads the page anew, which alone makes sure that nothing of the user remains in it. */
+import { plural } from '../../../src/status/format.ts'
+import { confirmDialog, pageHeader, toast } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
+import { store } from './store.ts'
+import { unfinishedUploads } from './uploads.ts'
+
+/** The address at which the new page learns why the login has ended, and how many uploads that has stopped. */
+const endPattern = /^#(signed-out|refused)=(\d+)$/
+
+let isLeaving = false
 
 export function signInPage(): Child {
   const label = 'Token, or user:password'
@@ -9,11 +17,50 @@ export function signInPage(): Child {
   const input = h('input', { ...purpose, size: 36, required: true, autofocus: true })
   const enter = (event: Event) => {
     event.preventDefault()
-    void live.signIn(input.value.trim())
+    live.signIn(input.value.trim())
   }
-  const text = live.isRefused ? 'Wrong or expired password or token.' : 'This cluster requires a login. Ask an administrator for a token.'
+  const text = live.isSignedIn ? 'Wrong or expired password or token.' : 'This cluster requires a login. Ask an administrator for a token.'
   return [
     pageHeader('Sign in', text),
-    h('form.toolbar', { 'data-memo': `sign-in ${live.isRefused}`, onsubmit: enter }, input, h('button.primary', 'Sign in'))
+    h('form.toolbar', { 'data-memo': `sign-in ${live.isSignedIn}`, onsubmit: enter }, input, h('button.primary', 'Sign in'))
   ]
+}
+
+export function signOut(): void {
+  const uploads = unfinishedUploads()
+  if (uploads === 0) leave('signed-out')
+  else confirmDialog('Sign out?', `That stops ${plural(uploads, 'unfinished upload')}.`, 'Stop and sign out', () => leave('signed-out'))
+}
+
+/** Call it once, before the first request. */
+export function watchLogin(): void {
+  live.onLoginEnd = () => leave('refused')
+  addEventListener('beforeunload', event => !isLeaving && unfinishedUploads() > 0 && event.preventDefault())
+  // The Back button can bring a page back from memory, with a login that has ended since.
+  addEventListener('pageshow', ({ persisted }) => persisted && leaveFor(location.href))
+  const [, cause, uploads] = endPattern.exec(location.hash) ?? []
+  if (cause === undefined) return
+  // After a failover this is another origin, where the tab may have an earlier login.
+  live.forgetLogin()
+  history.replaceState(null, '', '#/')
+  const stopped = Number(uploads) > 0 ? ` That has stopped ${plural(Number(uploads), 'upload')}.` : ''
+  if (cause === 'refused') toast(`The cluster no longer accepts your login.${stopped}`, undefined, { isLasting: true })
+}
+
+function leave(cause: 'signed-out' | 'refused'): void {
+  live.forgetLogin()
+  // The address of a page may name a pin or a search of the user. If the page's own peer is down, another one has to send the new page.
+  leaveFor(new URL(`#${cause}=${unfinishedUploads()}`, live.failoverOrigin ?? location.href).href)
+}
+
+function leaveFor(address: string): void {
+  isLeaving = true
+  store.onChange = () => {}
+  store.mayRead = () => false
+  // Loading may take long.
+  document.body.replaceChildren()
+  document.title = 'flotilla'
+  if (new URL(address).origin !== location.origin) return location.replace(address)
+  history.replaceState(null, '', address)
+  location.reload()
 }

@@ -15,7 +15,7 @@ const command = 'flotilla deny add'
 const targetsMax = 200
 const pinsMax = 10
 
-export function takedownDialog(onDone: () => void): void {
+export function takedownDialog(): void {
   const placeholder = 'bafybei…\nhttps://some-gateway.example/ipfs/bafybei…/page.html'
   const area = h('textarea', { spellcheck: 'false', required: true, placeholder })
   const reason = h('input', { type: 'text', required: true, autocomplete: 'off' })
@@ -25,10 +25,7 @@ export function takedownDialog(onDone: () => void): void {
     if (reason.value.trim() === '' || reason.value.length > denyReasonMax)
       throw invalid(`give a reason of up to ${denyReasonMax} characters`)
     // The first dialog stays below, so that Back keeps what was typed.
-    reviewDialog(lines.map(reportedTarget), reason.value, () => {
-      box.close()
-      onDone()
-    })
+    reviewDialog(lines.map(reportedTarget), reason.value, () => box.close())
   }
   const content = [
     labelledField('CIDs, paths or gateway addresses, one on each line', area),

@@ -6,8 +6,8 @@ import { actionButton, formDialog, pageHeader, type TableRow, table, toast } fro
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
 import type { Page } from './page.ts'
-import { polled } from './polled.ts'
 import { shortList } from './short-list.ts'
+import { Query } from './store.ts'
 import { takedownDialog } from './takedown-dialog.ts'
 import { trashHref } from './trash-filter.ts'
 
@@ -16,50 +16,32 @@ const [quickPollMs, pollMs, recentMs] = [2_000, 20_000, 60_000]
 const rulesMax = 2_000
 
 export function takedownPage(): Page {
-  let rules: readonly ListedDenyRule[] | undefined
-  let [readMs, changedMs] = [0, 0]
-  const isRecent = () => Date.now() - changedMs < recentMs && rules?.some(({ state }) => state !== 'removed')
-  const source = polled<readonly ListedDenyRule[]>({
-    intervalMs: quickPollMs,
-    isDue: () => isRecent() || Date.now() - readMs >= pollMs,
-    async read() {
-      readMs = Date.now()
+  const isRecent = ({ state, createdAt }: ListedDenyRule) => state !== 'removed' && Date.now() - createdAt < recentMs
+  const query = new Query<readonly ListedDenyRule[]>({
+    intervalMs: rules => (rules.some(isRecent) ? quickPollMs : pollMs),
+    async read(signal) {
       const latest: ListedDenyRule[] = []
-      for await (const rule of live.client.denyRules()) if (latest.push(rule) === rulesMax) break
+      for await (const rule of live.client.denyRules({ signal })) if (latest.push(rule) === rulesMax) break
       return latest
-    },
-    onRead(latest) {
-      // After a failure, an old "removed" must not stay on the page.
-      rules = latest
     }
   })
-  const onChange = () => {
-    changedMs = Date.now()
-    void source.refresh()
-  }
   const list = shortList<ListedDenyRule>({
     label: 'Find a rule by CID or reason',
     pageSize: 50,
     textOf: ({ cid, reason }) => `${cid} ${reason}`,
-    draw: shown =>
-      table(
-        ['Content', 'Added', 'Blocks', ''],
-        shown.map(rule => rowOf(rule, onChange)),
-        'trash deny-rules'
-      )
+    draw: shown => table(['Content', 'Added', 'Blocks', ''], shown.map(rowOf), 'trash deny-rules')
   })
   const purpose = 'A denied CID is not served and cannot be pinned. All pins that contain it are removed, and its blocks are deleted.'
   return {
-    end: source.end,
-    draw: () => [
-      pageHeader(
-        titleOf(rules),
-        source.failure || purpose,
-        actionButton('Take down…', () => takedownDialog(onChange), 'primary')
-      ),
-      rules?.length === rulesMax && h('p.muted', 'Only the newest rules are shown. ', h('code', 'flotilla deny ls'), ' lists all.'),
-      !!rules?.length && list(rules.toSorted((one, other) => Number(one.state === 'removed') - Number(other.state === 'removed')))
-    ]
+    draw() {
+      // After a failure, an old "removed" must not stay on the page.
+      const rules = query.failure === '' ? query.value : undefined
+      return [
+        pageHeader(titleOf(rules), purpose, actionButton('Take down…', takedownDialog, 'primary')),
+        rules?.length === rulesMax && h('p.muted', 'Only the newest rules are shown. ', h('code', 'flotilla deny ls'), ' lists all.'),
+        !!rules?.length && list(rules.toSorted((one, other) => Number(one.state === 'removed') - Number(other.state === 'removed')))
+      ]
+    }
   }
 }
 
@@ -75,7 +57,7 @@ function titleOf(rules: readonly ListedDenyRule[] | undefined): string {
   return `${parts.filter(Boolean).join(', ')}.`
 }
 
-function rowOf(rule: ListedDenyRule, onChange: () => void): TableRow {
+function rowOf(rule: ListedDenyRule): TableRow {
   const { cid, reason, createdAt, createdBy } = rule
   return {
     key: cid,
@@ -85,7 +67,7 @@ function rowOf(rule: ListedDenyRule, onChange: () => void): TableRow {
       blocksOf(rule),
       h(
         'div.toolbar',
-        actionButton('Allow again…', () => allowDialog(rule, onChange), '', `Allow again… ${shortId(cid)}`)
+        actionButton('Allow again…', () => allowDialog(rule), '', `Allow again… ${shortId(cid)}`)
       )
     ]
   }
@@ -108,12 +90,11 @@ function blocksOf({ state, peers }: ListedDenyRule): Child {
   ]
 }
 
-function allowDialog({ cid, createdAt }: ListedDenyRule, onChange: () => void): void {
+function allowDialog({ cid, createdAt }: ListedDenyRule): void {
   const submit = async (box: HTMLDialogElement) => {
     await live.client.removeDenyRule(cid)
     box.close()
     toast(`${shortId(cid)} is no longer denied.`)
-    onChange()
   }
   const trash = h('a', { href: trashHref({ since: createdAt }) }, 'the trash')
   const content = [

@@ -4,7 +4,7 @@ import type { CustomerRemoval, ListedToken, MadeToken, TokenEdit } from '../../.
 import { type Right, rights } from '../../../src/api/rights.ts'
 import { messageOf } from '../../../src/errors.ts'
 import { dayMs, formatCount, formatDate, formatDateTime, plural, sanitize, someNames } from '../../../src/status/format.ts'
-import { asSentence, codeBlock, formDialog, labelledChoice, labelledField, resultDialog, select, toast, tryChange } from './components.ts'
+import { asSentence, codeBlock, formDialog, labelledChoice, labelledField, resultDialog, select, toast } from './components.ts'
 import { h } from './dom.ts'
 import { live } from './live.ts'
 import { trashHref } from './trash-filter.ts'
@@ -34,7 +34,7 @@ const sizeUnits = [
   [1e12, 'TB']
 ] as const
 
-export function tokenDialog(onDone: () => void = () => {}): void {
+export function tokenDialog(): void {
   const name = h('input', { type: 'text', placeholder: 'Who or what uses it', required: true, autocomplete: 'off' })
   const may = rightSelect('pin')
   const lifetime = select(lifetimes)
@@ -58,7 +58,6 @@ export function tokenDialog(onDone: () => void = () => {}): void {
       copiesMax: copiesMax ?? undefined
     })
     createdName = token.name
-    onDone()
     box.close()
     secretDialog(token, 'The examples on the Connect page include it until you close this tab.')
   }
@@ -70,7 +69,7 @@ export function tokenDialog(onDone: () => void = () => {}): void {
   formDialog('New token', { content, command: 'flotilla token add', submitLabel: 'Create', submit })
 }
 
-export function changeTokenDialog(token: ListedToken, onDone: () => void): void {
+export function changeTokenDialog(token: ListedToken): void {
   const { name, prefix, expireAt, isExpired, graceUntil } = token
   const may = rightSelect(token.may)
   const present = expireAt === null ? 'never' : `${isExpired ? 'expired ' : ''}on ${formatDate(expireAt)}`
@@ -86,7 +85,6 @@ export function changeTokenDialog(token: ListedToken, onDone: () => void): void 
     }
     if (Object.keys(edit).length > 0) report('Saved.', await live.client.changeToken(name, edit))
     box.close()
-    onDone()
   }
   const content = [
     h('div.fields.equal', labelledField('Rights', may), labelledField('Expires', lifetime)),
@@ -97,15 +95,16 @@ export function changeTokenDialog(token: ListedToken, onDone: () => void): void 
   formDialog(`Change ${sanitize(name, 60)}`, { content, command: 'flotilla token edit', submitLabel: 'Save', submit })
 }
 
-export function rotateDialog({ name }: ListedToken, onDone: () => void): void {
+export function rotateDialog({ name }: ListedToken): void {
   const grace = select(gracePeriods)
   const submit = async (box: HTMLDialogElement) => {
-    const token = await live.client.rotateToken(name, { graceMs: Number(grace.value) || undefined })
-    // Otherwise the page would lock itself out.
-    if (live.isSignedInWithToken(name)) await live.signIn(token.token.reveal())
-    onDone()
-    box.close()
-    secretDialog(token, unconfirmedText(token))
+    const rotate = async () => {
+      const token = await live.client.rotateToken(name, { graceMs: Number(grace.value) || undefined })
+      box.close()
+      secretDialog(token, unconfirmedText(token))
+      return token.token.reveal()
+    }
+    await (live.isSignedInWithToken(name) ? live.renewLogin(rotate) : rotate())
   }
   const content = [
     h('p.muted', 'Pins, rights and limits stay as they are. Programs with the old secret stop working when it ends.'),
@@ -119,11 +118,18 @@ export function rotateDialog({ name }: ListedToken, onDone: () => void): void {
   })
 }
 
-export async function revoke({ name }: ListedToken, onDone: () => void): Promise<void> {
-  if (await tryChange(() => removeToken(name))) onDone()
+export function revokeDialog({ name }: ListedToken): void {
+  const own = live.isSignedInWithToken(name) && h('b', ' You are signed in with it, and will be signed out.')
+  formDialog(`Revoke ${sanitize(name, 60)}`, {
+    content: h('p', 'Programs that use this token stop working at once, and that cannot be undone. Its pins stay.', own),
+    command: 'flotilla token rm',
+    submitLabel: 'Revoke',
+    kind: 'danger',
+    submit: box => removeToken(name).then(() => box.close())
+  })
 }
 
-export function removeCustomerDialog({ name, prefix, pins, isRemoving = false }: ListedToken, onDone: () => void): void {
+export function removeCustomerDialog({ name, prefix, pins, isRemoving = false }: ListedToken): void {
   const onlyToken = h('input', { type: 'radio', name: 'removal', checked: !isRemoving })
   const withPins = h('input', { type: 'radio', name: 'removal', checked: isRemoving })
   const under = [pins === null ? 'The pins' : plural(pins, 'pin'), ' under ', h('code', sanitize(prefix, 60))]
@@ -146,7 +152,7 @@ export function removeCustomerDialog({ name, prefix, pins, isRemoving = false }:
     return undefined
   }
   const submit = async (box: HTMLDialogElement) => {
-    const removal = await (withPins.checked ? removeWithPins() : removeToken(name)).finally(onDone)
+    const removal = await (withPins.checked ? removeWithPins() : removeToken(name))
     box.close()
     if (removal) removalDialog(name, removal)
   }

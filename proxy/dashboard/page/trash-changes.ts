@@ -9,6 +9,7 @@ import { live } from './live.ts'
 import { describeOwners, ownersAmong } from './owners.ts'
 import { pinLink } from './pin-links.ts'
 import { RestoreTally } from './restore-tally.ts'
+import { store } from './store.ts'
 import { describeFilter, type PageFilter } from './trash-filter.ts'
 
 export interface TrashTarget {
@@ -74,7 +75,7 @@ export function trashReport(): Child {
   const { tally, stop, isDone, failure } = run
   const close = () => {
     run = undefined
-    live.onChange()
+    store.onChange()
   }
   const gone = tally?.gone.map(({ cid, name, owner }) =>
     h('li', pinLink(cid, name), owner !== '' && h('small', ` of ${sanitize(owner, 60)}`))
@@ -110,16 +111,16 @@ async function start(kind: Pick<Run, 'tally'>, work: (run: Run) => Promise<void>
   if (run?.isDone === false) return toast('Another change of the trash is running. Wait for it, or stop it.')
   const current: Run = { ...kind, purged: 0, stop: new AbortController(), isDone: false, failure: '' }
   run = current
-  live.onChange()
+  store.onChange()
   document.getElementById('main')?.scrollTo(0, 0)
-  const timer = setInterval(() => live.onChange(), redrawMs)
+  const timer = setInterval(() => store.onChange(), redrawMs)
   await tryChange(
     () => work(current),
     text => (current.failure = sanitize(text, 600))
   )
   clearInterval(timer)
   current.isDone = true
-  live.onChange()
+  store.onChange()
   if (!location.hash.startsWith('#/trash')) toast(`${titleOf(current)} The Trash page has the details.`, undefined, { isLasting: true })
 }
 

@@ -1,7 +1,7 @@
 /** The Trash page: removed and expired requests, with a filter, in pages. */
 
 import type { TrashedRequest } from '../../../src/api/trash.ts'
-import { formatBytes, formatCount, formatDateTime, plural, sanitize, shortId } from '../../../src/status/format.ts'
+import { formatBytes, formatCount, formatDateTime, formatLocalTime, plural, sanitize, shortId } from '../../../src/status/format.ts'
 import { heldSize } from '../../../src/status/held.ts'
 import type { Port } from '../../../src/types.ts'
 import { actionButton, button, labelledField, pageHeader, skeleton, type TableRow, table } from './components.ts'
@@ -9,7 +9,7 @@ import { type Child, h, update } from './dom.ts'
 import { live, may } from './live.ts'
 import { ownerField, ownerLabel } from './owners.ts'
 import type { Page } from './page.ts'
-import { type Polled, polled } from './polled.ts'
+import { Query, store } from './store.ts'
 import { emptyDialog, restore, restoreDialog, trashReport } from './trash-changes.ts'
 import { filterIn, type PageFilter, trashHref } from './trash-filter.ts'
 
@@ -20,6 +20,7 @@ const noLogin = '(no login)'
 const portLabels: Readonly<Record<Port, string>> = { rest: 'REST API', proxy: 'IPFS proxy', pinning: 'pinning service' }
 
 interface RowPage {
+  /** Where the pages after the first begin, up to this one. */
   readonly cursors: readonly string[]
   /** It has one row more than is shown if there are older ones. */
   readonly rows: readonly TrashedRequest[]
@@ -31,15 +32,11 @@ export class TrashPage implements Page {
   readonly #form: HTMLElement
   /** It is patched in place. A new parent would take the form out of the document for a moment, and its field would lose the focus. */
   readonly #list = h('section.stack', { 'data-key': 'list' })
-  /** Where the pages after the first begin, up to the one that is shown. */
-  #cursors: readonly string[] = []
-  #rows: readonly TrashedRequest[] | undefined
-  #hasOlder = false
   /** The time of the latest removal that the user has seen. Actions on all matching requests leave out later ones. */
   #latestMs = 0
   /** Entries, also of other pages. */
   readonly #selected = new Set<string>()
-  readonly #source: Polled<RowPage | undefined>
+  readonly #source: Query<RowPage>
 
   constructor(params: URLSearchParams) {
     this.#filter = filterIn(params)
@@ -47,34 +44,34 @@ export class TrashPage implements Page {
     const isFolded = params.size === 0 && matchMedia('(max-width: 860px)').matches
     this.#form = isFolded ? h('details', { 'data-key': 'filters' }, h('summary', 'Filters'), filterForm(params)) : filterForm(params)
     // A filter may read the whole trash, and rows must not move while they are being selected.
-    const isDue = () => this.#rows === undefined || (params.size === 0 && this.#cursors.length === 0 && this.#selected.size === 0)
-    this.#source = polled({
-      intervalMs: pollMs,
-      isDue: () => typeof this.#filter !== 'string' && isDue(),
-      read: signal => this.#rowsAt(this.#cursors, signal),
-      onRead: page => page && this.#show(page)
+    this.#source = new Query<RowPage>({
+      intervalMs: ({ cursors }) =>
+        params.size === 0 && cursors.length === 0 && this.#selected.size === 0 ? pollMs : Number.POSITIVE_INFINITY,
+      isWanted: () => typeof this.#filter !== 'string',
+      read: signal => this.#rowsAt(this.#cursors, signal)
     })
   }
 
-  end(): void {
-    this.#source.end()
+  get #cursors(): readonly string[] {
+    return this.#source.value?.cursors ?? []
+  }
+
+  get #rows(): readonly TrashedRequest[] | undefined {
+    return this.#source.value?.rows.slice(0, pageSize)
+  }
+
+  get #hasOlder(): boolean {
+    return (this.#source.value?.rows.length ?? 0) > pageSize
   }
 
   #read(cursors: readonly string[]): Promise<void> {
     return this.#source.refresh(signal => this.#rowsAt(cursors, signal))
   }
 
-  async #rowsAt(cursors: readonly string[], signal: AbortSignal): Promise<RowPage | undefined> {
-    if (typeof this.#filter === 'string') return undefined
+  async #rowsAt(cursors: readonly string[], signal: AbortSignal): Promise<RowPage> {
+    if (typeof this.#filter === 'string') return { cursors, rows: [] }
     const rows = await Array.fromAsync(live.client.trash({ ...this.#filter, cursor: cursors.at(-1), limit: pageSize + 1, signal }))
     return { cursors, rows }
-  }
-
-  #show({ cursors, rows }: RowPage): void {
-    this.#cursors = cursors
-    this.#rows = rows.slice(0, pageSize)
-    this.#hasOlder = rows.length > pageSize
-    this.#latestMs = Math.max(this.#latestMs, rows[0]?.removedAt ?? 0)
   }
 
   readonly #reload = (): void => {
@@ -85,6 +82,7 @@ export class TrashPage implements Page {
   draw(): Child {
     const filter = this.#filter
     const failure = typeof filter === 'string' ? filter : this.#source.failure
+    this.#latestMs = Math.max(this.#latestMs, this.#rows?.[0]?.removedAt ?? 0)
     const isFiltered = typeof filter === 'string' || trashHref(filter) !== trashHref()
     const rows = failure === '' ? this.#rows : []
     const none = this.#cursors.length > 0 ? 'Nothing is older.' : isFiltered ? 'Nothing in the trash matches.' : 'The trash is empty.'
@@ -93,11 +91,12 @@ export class TrashPage implements Page {
     const columns = ['Name', ...(live.isRestricted ? [] : ['Owner']), 'Removed', 'By', 'Content']
     update(this.#list, [
       this.#form,
-      failure !== '' && h('p.alarm', { role: 'alert' }, failure),
+      typeof filter === 'string' && h('p.alarm', { role: 'alert' }, filter),
       rows === undefined && skeleton(400),
       rows?.length === 0 && failure === '' && h('h2.empty-state', none),
       !!rows?.length && [this.#selectionRow(rows), table(columns, rows.map(this.#rowOf), 'trash')],
-      failure === '' && this.#pager()
+      failure === '' && this.#pager(),
+      rows && failure === '' && h('small', { 'data-key': 'time' }, `As of ${formatLocalTime(this.#source.readAtMs)}`)
     ])
     const actions = typeof filter !== 'string' && !!rows?.length && this.#actions(filter, isFiltered)
     return [pageHeader('Trash', text, actions), trashReport(), this.#list]
@@ -128,7 +127,7 @@ export class TrashPage implements Page {
 
   #select(rows: readonly TrashedRequest[], isSelected: boolean): void {
     for (const { entry } of rows) this.#selected[isSelected ? 'add' : 'delete'](entry)
-    live.onChange()
+    store.onChange()
   }
 
   readonly #rowOf = (request: TrashedRequest): TableRow => {

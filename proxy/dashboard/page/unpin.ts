@@ -19,12 +19,10 @@ export interface UnpinOptions {
   readonly isAll?: boolean
   /** With `isAll`: the owners that the page has shown. A pin that has got another one since stays. */
   readonly shownOwners?: readonly string[] | undefined
-  /** Called with the pins that have requests again, or still: after Undo, or if unpinning failed. */
-  readonly onKept: (pins: readonly Pin[]) => void
 }
 
-export async function unpin(pins: readonly Pin[], options: UnpinOptions): Promise<void> {
-  const { owner, request, onKept } = options
+export async function unpin(pins: readonly Pin[], options: UnpinOptions = {}): Promise<void> {
+  const { owner, request } = options
   /** Each with only its removed requests. */
   const removed: Pin[] = []
   let failure = ''
@@ -33,13 +31,12 @@ export async function unpin(pins: readonly Pin[], options: UnpinOptions): Promis
     text => (failure = text)
   )
   const shared = owner === undefined && request === undefined ? removed.filter(({ requestsLeft }) => requestsLeft) : []
-  if (failure !== '' || shared.length > 0) onKept([...shared, ...pins.filter(({ cid }) => !removed.some(pin => pin.cid === cid))])
   if (removed.length === 0) return toast(failure, undefined, { isLasting: true })
   const what = `${describePins(removed)} ${removed.length === 1 ? 'is' : 'are'} unpinned${owner ? ` for ${sanitize(owner, 60)}` : ''}.`
   const rest = failure && ` ${plural(pins.length - removed.length, 'pin is', 'pins are')} not: ${failure}`
   const kept = shared.length > 0 ? ` ${plural(shared.length, 'pin stays', 'pins stay')} for other requests.` : ''
   const text = `${request ? `The request ${sanitize(request.name, 60) || 'without a name'} is removed.` : what}${kept}${rest}`
-  await offerUndo(removed, { text, isLasting: failure !== '', onDone: () => onKept(removed) })
+  await offerUndo(removed, { text, isLasting: failure !== '' })
 }
 
 async function unpinOne(pin: Pin, { owner, request, isAll, shownOwners }: UnpinOptions): Promise<Pin> {
@@ -65,10 +62,9 @@ async function unpinOne(pin: Pin, { owner, request, isAll, shownOwners }: UnpinO
 interface Offer {
   readonly text: string
   readonly isLasting: boolean
-  readonly onDone: () => void
 }
 
-async function offerUndo(removed: readonly Pin[], { text, isLasting, onDone }: Offer): Promise<void> {
+async function offerUndo(removed: readonly Pin[], { text, isLasting }: Offer): Promise<void> {
   const requests = removed.flatMap(requestsIn)
   let entries: readonly string[]
   try {
@@ -77,7 +73,7 @@ async function offerUndo(removed: readonly Pin[], { text, isLasting, onDone }: O
     const reason = asSentence(messageOf(error))
     return toast(`${text} Undo needs the trash, which cannot be read: ${reason}`, undefined, { isLasting: true })
   }
-  if (entries.length === requests.length) return toast(text, () => void undo(entries).then(onDone), { isLasting })
+  if (entries.length === requests.length) return toast(text, () => void undo(entries), { isLasting })
   // Somebody has emptied the trash, or has restored from it, since the removal.
   toast(`${text} The trash has ${entries.length} of ${plural(requests.length, 'request')}, so there is no Undo.`, undefined, {
     isLasting: true

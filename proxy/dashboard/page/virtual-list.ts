@@ -2,7 +2,7 @@
  * A virtual list: only the visible rows are in the DOM. Browsers cap heights at about 16 million pixels, so for longer lists the middle of the
  * scrollbar is compressed, and stands for more rows than it has pixels. Small scroll movements are exact everywhere.
  */
-import { h } from './dom.ts'
+import { h, patch } from './dom.ts'
 
 /** In pixels: the largest height of the list, and the zone at each end in which the scrollbar is not compressed. */
 const heightMax = 12e6
@@ -12,8 +12,8 @@ const overscanRows = 4
 const settleMs = 200
 
 export interface VirtualList {
-  /** Sets the number of rows. @param isStale whether a row must be redrawn. Default: none is */
-  show(length: number, isStale?: (index: number) => boolean): void
+  /** Sets the number of rows, and draws the visible ones again. */
+  show(length: number): void
   /** Scrolls as little as needed to show the row. */
   scrollTo(index: number): void
   /** Indexes of the drawn rows; `end` is exclusive. */
@@ -47,15 +47,17 @@ export function virtualList(box: HTMLElement, rowHeight: () => number, draw: (in
   const first = () => Math.max(0, Math.floor(offset / height) - overscanRows)
   const end = () => Math.min(length, Math.ceil((offset + viewHeight) / height) + overscanRows)
 
-  function paint(isStale: (index: number) => boolean = () => false): void {
+  function paint(isStale = false): void {
     for (const [index, row] of rows) {
-      if (index >= first() && index < end() && !isStale(index)) continue
+      if (index >= first() && index < end()) continue
       row.remove()
       rows.delete(index)
     }
     for (let index = first(); index < end(); index++) {
       const row = rows.get(index) ?? draw(index)
       if (!rows.has(index)) box.append(row)
+      // A row that is replaced between the press and the release of a button would lose the click.
+      else if (isStale) patch(row, draw(index))
       rows.set(index, row)
       row.style.transform = `translateY(${Math.round(scrollTop + index * height - offset)}px)`
     }
@@ -77,18 +79,17 @@ export function virtualList(box: HTMLElement, rowHeight: () => number, draw: (in
   })
   const resizeObserver = new ResizeObserver(() => {
     viewHeight = box.clientHeight
-    const hasHeightChanged = height !== rowHeight()
     height = rowHeight()
     box.parentElement?.style.setProperty('--scrollbar-width', `${box.offsetWidth - box.clientWidth}px`)
-    paint(() => hasHeightChanged)
+    paint()
   })
   resizeObserver.observe(box)
   return {
-    show(to, isStale) {
+    show(to) {
       length = to
       spacer.style.height = `${Math.min(length * height, heightMax)}px`
       offset = Math.min(offset, offsetMax())
-      paint(isStale)
+      paint(true)
     },
     scrollTo(index) {
       offset = Math.max(index * height + height - viewHeight, Math.min(offset, index * height))

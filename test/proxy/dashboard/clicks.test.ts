@@ -124,15 +124,12 @@ describe('the dashboard', { skip }, () => {
     await dashboard.page.reload()
     await dashboard.see(/^\d+ pins/)
     await dashboard.drop('photo.jpg', 'some pixels')
-    const row = dashboard.page.getByRole('region', { name: 'Just added' })
+    const row = dashboard.page.getByRole('region', { name: 'Uploads' })
     await row.getByText('Making copies').waitFor()
     assert.equal((await until('it is pinned', () => pinOf(uploaded))).name, 'photo.jpg')
     assert.equal(await row.getByRole('link').count(), 0, 'one copy is no success')
     cluster.release(uploaded)
     await row.getByText('Safe, 3 copies').first().waitFor()
-    // The row stays for a minute, and used to keep "Safe" for that long after the copies were lost.
-    // Timers fire in order, so this one lets the page's poll of one second see the complete pin first.
-    await dashboard.page.evaluate('new Promise(resolve => setTimeout(resolve, 1001))')
     cluster.hold(uploaded)
     for (const kubo of cluster.kubos) kubo.pins.delete(uploaded)
     await cluster.recover(uploaded)
@@ -183,7 +180,7 @@ describe('the dashboard', { skip }, () => {
     }
     for (const act of [drop, choose(false)]) {
       assert.deepEqual(await uploadedBy(act), ['a.b/page.html', 'index.html'])
-      await page.getByRole('region', { name: 'Just added' }).getByText('2 hidden files skipped').waitFor()
+      await page.getByRole('region', { name: 'Uploads' }).getByText('2 hidden files skipped').waitFor()
     }
     assert.deepEqual(await uploadedBy(choose(true)), ['.env', 'a.b/.git/config', 'a.b/page.html', 'index.html'])
   })
@@ -476,7 +473,10 @@ test('a token is created, shown once, and revoked', { skip }, async () => {
     (await cluster.tokens()).map(({ name, may }) => [name, may]),
     [['website', 'pin']]
   )
-  await dashboard.press('Revoke the token website')
+  await dashboard.press('Revoke… the token website')
+  await dashboard.see('that cannot be undone')
+  assert.equal((await cluster.tokens()).length, 1)
+  await dashboard.press(/^Revoke$/)
   await until('it has ended', async () => (await cluster.tokens()).length === 0)
 })
 
