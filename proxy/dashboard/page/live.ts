@@ -297,7 +297,7 @@ class LiveState {
   }
 
   #prepareFailover(): void {
-    const services = this.members.flatMap(({ id, info }) => (info && id !== this.home && serviceAddressOf(info, 'rest')) || [])
+    const services = [...this.#infos.values()].flatMap(info => (info.id === this.home ? [] : (serviceAddressOf(info, 'rest') ?? [])))
     // For a browser on another machine, the peers' loopback addresses lead to unrelated programs, which must not get the login.
     const origins = services.map(({ url }) => new URL(url)).flatMap(url => (isLocalPage || !isLoopbackUrl(url) ? [url.origin] : []))
     const others = [...new Set(origins)].filter(origin => origin !== location.origin)
