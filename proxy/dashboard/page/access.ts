@@ -2,7 +2,7 @@
 
 import type { ListedToken } from '../../../src/api/customers.ts'
 import { dayMs, durationInWords, formatCount, formatDateTime, plural, sanitize, timeAgo } from '../../../src/status/format.ts'
-import { actionButton, asSentence, pageHeader, type TableRow, table } from './components.ts'
+import { actionButton, asSentence, pageHeader, skeleton, type TableRow, table } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
 import type { Page } from './page.ts'
@@ -61,7 +61,7 @@ function urgencyOf(token: ListedToken): number {
 }
 
 function titleOf(tokens: readonly ListedToken[] | undefined): Child {
-  if (tokens === undefined) return 'Tokens'
+  if (tokens === undefined) return skeleton(240)
   if (tokens.length === 0) return 'No tokens yet.'
   const unused = tokens.filter(({ lastUsedAt, createdAt }) => Date.now() - (lastUsedAt ?? createdAt) > unusedMs).length
   const full = tokens.filter(isAtLimit).length

@@ -90,8 +90,9 @@ async function outcomeOf(cid: Cid, asked: PinOptions): Promise<Outcome> {
   const kept = `“${sanitize(request.name)}” (copies: ${describeCopies(request)}; expires: ${expiry})`
   const outcome: Outcome = {
     cid,
+    text: 'Pinned already',
     question: () => [
-      h('bdi', `The same content was pinned already as ${kept}. That pin is unchanged. `),
+      h('bdi', `You have pinned the same content as ${kept}. That pin is unchanged. `),
       actionButton('Use the new name and options', () => void change())
     ]
   }
@@ -166,16 +167,16 @@ export function addDialog(text = ''): void {
     }
     const pickers = [button('Files', () => choose(false)), button('A folder', () => choose(true))]
     return [
+      h('p.muted', publicText),
       // The options come first, because a dropped or chosen file is uploaded at once.
-      h('div', fields.node, h('small', 'Several files each get their own name after this one.')),
+      h('div', fields.node, h('small', 'With several files, this name is put before their own.')),
       h(
         'div.dropzone',
         h('p', 'Drop files or folders anywhere, or choose'),
         h('div.toolbar', pickers),
-        h('label.toolbar', withHidden, 'Include the hidden files of a folder, such as .env')
+        h('label.checkbox', withHidden, 'Include the hidden files of a folder, such as .env')
       ),
       labelledField('Or what is on IPFS already: CIDs, links or paths, one per line', area),
-      h('p.muted', publicText),
       formError.node,
       dialogFooter(box, 'flotilla pin add', button('Add', add, 'primary'))
     ]

@@ -3,7 +3,7 @@
 import type { BalancePlan } from '../../../src/api/balance.ts'
 import { dayMs, formatBytes, fraction, plural, sanitize, timeAgo } from '../../../src/status/format.ts'
 import type { BalancedPeer, BalanceStatus } from '../../../src/types.ts'
-import { changeLabel, gauge, gaugeLabel, gaugeList, gaugeWidth } from './capacity-gauge.ts'
+import { changeLabel, fullLabel, gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
 import { actionButton, asSentence, button, dialogFooter, errorLine, openDialog, section, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'
 import { live, may } from './live.ts'
@@ -31,7 +31,7 @@ function balanceSection({ state, text, copies, bytes, bytesMax, endedAt }: Balan
   const detail =
     endedAt === null
       ? `The surplus is the ${formatBytes(Math.max(bytes, bytesMax))} that must leave the fuller disks until all are equally full.`
-      : copies > 0 && `Those are ${formatBytes(bytes)}. The fuller disks get that space back when their Kubos collect garbage.`
+      : copies > 0 && `The disks that gave them count these ${formatBytes(bytes)} as used until their Kubos collect garbage.`
   const aside = endedAt === null ? stop : h('small', `ended ${timeAgo(endedAt)}`)
   return section('Balance of the disks', aside, h('p', asSentence(sanitize(text, 600))), detail && h('p.muted', detail))
 }
@@ -89,6 +89,13 @@ function described({ isEven, copies, bytes, isEstimate, peers, leftOut, unmoved 
 
 function gaugeOf({ peer, peerName, capacityBytes, beforeBytes, afterBytes, gains, losses }: BalancedPeer): HTMLElement {
   const [level, after] = [fraction(beforeBytes, capacityBytes), fraction(afterBytes, capacityBytes)]
-  const top = gaugeLabel(`${Math.round(100 * level)} %`, 'full')
-  return gauge({ key: peer, name: peerName, size: gaugeWidth(capacityBytes), level, after, top, foot: changeLabel({ gains, losses }) })
+  return gauge({
+    key: peer,
+    name: peerName,
+    size: gaugeWidth(capacityBytes),
+    level,
+    after,
+    top: fullLabel(level),
+    foot: changeLabel({ gains, losses })
+  })
 }

@@ -64,6 +64,11 @@ export function shortNames(): readonly string[] {
   return names.map(name => name.slice(prefixLength, prefixLength + 2))
 }
 
+/** The label of a gauge in a plan. */
+export function fullLabel(level: number): Child {
+  return gaugeLabel(`${Math.round(100 * level)} %`, 'full')
+}
+
 export function gaugeLabel(value: Child, caption: Child): Child {
   return [h('b', value), h('span', caption)]
 }
@@ -77,7 +82,7 @@ export function diskGauge(member: Member, duty: string): HTMLElement {
   return gauge({
     key: member.id,
     name: member.name,
-    note: isOffline && !isExpected ? h('span.alarm', 'unreachable') : member.role === 'leader' && 'leader',
+    note: member.role === 'leader' && 'leader',
     kind: isDown(member) ? `unreachable${isOffline && isExpected ? ' expected' : ''}` : isNearlyFull(member) ? 'low' : '',
     link: '#/peers',
     size: gaugeWidth(max),
@@ -90,7 +95,8 @@ export function diskGauge(member: Member, duty: string): HTMLElement {
 
 function diskStatus(member: Member, duty: string): Child {
   const downtime = member.silentMs > 0 ? `for ${durationInWords(member.silentMs)}` : 'since it started'
-  if (isUnreachable(member)) return member.duty === 'maintenance' ? `maintenance, offline ${downtime}` : downtime
+  if (isUnreachable(member))
+    return member.duty === 'maintenance' ? `maintenance, offline ${downtime}` : h('span.alarm', `unreachable ${downtime}`)
   if (member.kuboError !== '') return h('span.alarm', 'Kubo unreachable')
   if (isNearlyFull(member)) return h('span.alarm', 'nearly full')
   const queue = member.fetching ? `fetching: ${formatTransfer(member.fetching)}` : queueLabel(member)

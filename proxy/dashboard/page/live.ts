@@ -13,6 +13,7 @@ import type { TrashedRequest } from '../../../src/api/trash.ts'
 import type { ClientCalls } from '../../../src/client/client-calls.ts'
 import type { FeedNews } from '../../../src/client/resuming-feed.ts'
 import { isFault } from '../../../src/errors.ts'
+import { dutyLabel } from '../../../src/text/duty-label.ts'
 import { serviceAddressOf } from '../../../src/text/service-address.ts'
 import type { Overview, PeerHealth, PeerId, PeerInfo, PinQuery, PinsPage, Shortage } from '../../../src/types.ts'
 import { isLocalPage, isLoopbackUrl, ownAddress, pageClient } from './page-client.ts'
@@ -75,8 +76,9 @@ class LiveState {
   readonly state: Query<ClusterState> = new Query({
     isShared: true,
     intervalMs: ({ overview, shortage }) => {
+      const isMoving = overview.balance || overview.moves || overview.peers.some(peer => dutyLabel(peer) === 'draining')
       // The feed does not report changes of the shortage count, and a customer's feed reports neither problems nor peers.
-      const isSettled = overview.problems.length === 0 && hasAllCopies(shortage, overview) && !overview.balance && !overview.moves
+      const isSettled = overview.problems.length === 0 && hasAllCopies(shortage, overview) && !isMoving
       return !isSettled ? stateMs.unsettled : stateMs[this.hasFeed && !this.isRestricted ? 'withFeed' : 'withoutFeed']
     },
     read: signal => this.#readState(signal)

@@ -101,7 +101,7 @@ function draw(): void {
   main.toggleAttribute('aria-busy', connection === 'connecting')
   document.body.classList.toggle('offline', connection === 'offline')
   update(main, nodes)
-  update(byId('notices'), [notice, uploadsPanel()])
+  update(byId('notices'), [notice || (page && minorityNotice()), uploadsPanel()])
   drawShell()
 }
 
@@ -114,6 +114,12 @@ function oldDataNotice(): Child {
   const title = readAtMs ? `This page is out of date: it is from ${formatLocalTime(readAtMs)}. ` : 'A part of this page is missing. '
   const reason = failure ? asSentence(sanitize(failure, 600)) : 'Waiting for an answer…'
   return h('p.old', { 'data-key': 'old', role: 'alert' }, h('b', title), h('bdi', reason))
+}
+
+/** The others may be running, and may have gone on without this peer. */
+function minorityNotice(): Child {
+  const title = h('b', h('bdi', sanitize(live.source?.name ?? '', 40)), ' has no majority. ')
+  return live.overview?.leader === null && h('p.old', { role: 'alert' }, title, 'It may not know the latest changes.')
 }
 
 function drawShell(): void {

@@ -3,7 +3,7 @@
 import { plannedCopiesOf } from '../../../src/status/capacity.ts'
 import { fraction, joinNames, plural, sanitize } from '../../../src/status/format.ts'
 import type { MachineDuty, PlannedPeer, StayingPins } from '../../../src/types.ts'
-import { changeLabel, gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
+import { changeLabel, fullLabel, gauge, gaugeList, gaugeWidth } from './capacity-gauge.ts'
 import { button, cliHint, errorLine, labelledChoice, openDialog, toast, tryChange } from './components.ts'
 import { type Child, h, nodesOf } from './dom.ts'
 import { live, type Member } from './live.ts'
@@ -193,6 +193,7 @@ function spaceAfter(
       kind: isDown(other) ? 'unreachable' : '',
       size: gaugeWidth(max),
       level: max === null ? 0 : fraction(used, max),
+      top: max !== null && fullLabel(fraction(used, max)),
       after: max === null || after === undefined ? undefined : fraction(after, max),
       foot: isOwn ? ownFoot : isUnreachable(other) ? 'unreachable' : isDown(other) ? 'Kubo unreachable' : changeLabel({ gains, losses: 0 })
     })

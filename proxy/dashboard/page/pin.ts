@@ -22,10 +22,11 @@ import { tryCid } from '../../../src/text/codec.ts'
 import type { Cid, OwnedRequest, PeerStatus, Pin, PinPlacement } from '../../../src/types.ts'
 import { addDialog } from './add-pins.ts'
 import { gauge, gaugeLabel, gaugeList } from './capacity-gauge.ts'
-import { actionButton, copyButton, outsideLink, pageHeader, section, skeleton, toast, tryChange } from './components.ts'
+import { actionButton, asSentence, copyButton, outsideLink, pageHeader, section, skeleton, toast, tryChange } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { gatewayLink } from './gateway-links.ts'
 import { live, type Member, may } from './live.ts'
+import { isUnreachable } from './member-state.ts'
 import { nameHref } from './name-dialogs.ts'
 import { networkSection } from './network-section.ts'
 import { effectOfAll, isOwn, ownersAmong } from './owners.ts'
@@ -178,7 +179,12 @@ function pinView(
   const side = h('div.actions', h('div.toolbar', actions), may('pin') && effect && h('small', { id: 'unpin-effect' }, effect))
   return [
     h('div.page-header', h('div', breadcrumb, title, h('p', state, explain(summary, copies)), site), side),
-    h('section', gaugeList(live.members.map(member => copyGauge(member, copies.get(member.id), size))), placementReasons(placement)),
+    h(
+      'section',
+      gaugeList(live.members.map(member => copyGauge(member, copies.get(member.id), size))),
+      live.members.map(member => copyError(member, copies.get(member.id))),
+      placementReasons(placement)
+    ),
     drawRequests(pin, requests),
     h('div.columns', detailsSection(pin, { size, outside }), historySection(requests, copies))
   ]
@@ -216,7 +222,7 @@ function explain({ kind, have }: PinSummary, copies: Copies): string {
 function copyGauge({ id, name }: Member, copy: PeerStatus | undefined, size: number | undefined): HTMLElement {
   const copyState = copyStateOf(copy)
   const fetched = fetchedFraction(copy)
-  const { progress, error = '', nextAttempt, timestamp = 0 } = copy ?? {}
+  const { progress, timestamp = 0 } = copy ?? {}
   const percent = gaugeLabel(`${Math.floor(fetched * 100)} %`, size === undefined ? '' : `of ${formatBytes(size)}`)
   const fetching =
     fetched > 0 ? percent : gaugeLabel('Fetching', progress?.bytes ? `${formatBytes(progress.bytes)} so far` : 'finding providers')
@@ -225,23 +231,20 @@ function copyGauge({ id, name }: Member, copy: PeerStatus | undefined, size: num
     pinning: fetching,
     queued: gaugeLabel('Queued', ''),
     failed: gaugeLabel('Failed', ''),
-    unreachable: gaugeLabel('Unreachable', ''),
+    unreachable: gaugeLabel('No answer', ''),
     none: h('span', 'not a holder')
   }[copyState]
   const last = progress?.lastBlock === undefined ? '' : `last block ${durationInWords(Date.now() - progress.lastBlock)} ago`
   const estimate = progress?.bytesPerSecond && `${formatBytes(progress.bytes ?? 0)} done, ${formatEstimate(progress)}`
-  const next = nextAttempt !== undefined && nextAttempt > Date.now() ? ` Retrying in ${durationInWords(nextAttempt - Date.now())}.` : ''
-  return gauge({
-    key: id,
-    name,
-    kind: copyState,
-    level: copyState === 'unreachable' ? 1 : fetched,
-    top,
-    foot:
-      error !== ''
-        ? h('bdi', sanitize(`${error}.${next}`.replace('..', '.')), estimate ? ` Trying again: ${estimate}.` : '')
-        : copyState === 'pinning' && (estimate || last)
-  })
+  const foot = copyState === 'pinning' ? estimate || last : copyState === 'failed' && estimate
+  return gauge({ key: id, name, kind: copyState, level: copyState === 'unreachable' ? 1 : fetched, top, foot })
+}
+
+/** Below all gauges, because one gauge is too narrow for it. That a peer does not answer needs no reason. */
+function copyError(member: Member, { error = '', nextAttempt = 0 }: Partial<PeerStatus> = {}): Child {
+  if (error === '' || isUnreachable(member)) return null
+  const next = nextAttempt > Date.now() ? ` Retrying in ${durationInWords(nextAttempt - Date.now())}.` : ''
+  return h('p.placement', h('b', h('bdi', sanitize(member.name, 60)), ': '), h('bdi', asSentence(sanitize(error, 1_000))), next)
 }
 
 /** Why the other peers do not hold it. */

@@ -4,9 +4,9 @@ import { confirmDialog, pageHeader, toast } from './components.ts'
 import { type Child, h } from './dom.ts'
 import { live } from './live.ts'
 import { store } from './store.ts'
-import { unfinishedUploads } from './uploads.ts'
+import { failedUploads, unfinishedUploads } from './uploads.ts'
 
-/** The address at which the new page learns why the login has ended, and how many uploads that has stopped. */
+/** The address at which the new page learns why the login has ended, and how many uploads did not complete. */
 const endPattern = /^#(signed-out|refused)=(\d+)$/
 
 let isLeaving = false
@@ -43,14 +43,14 @@ export function watchLogin(): void {
   // After a failover this is another origin, where the tab may have an earlier login.
   live.forgetLogin()
   history.replaceState(null, '', '#/')
-  const stopped = Number(uploads) > 0 ? ` That has stopped ${plural(Number(uploads), 'upload')}.` : ''
+  const stopped = Number(uploads) > 0 ? ` ${plural(Number(uploads), 'upload')} did not complete.` : ''
   if (cause === 'refused') toast(`The cluster no longer accepts your login.${stopped}`, undefined, { isLasting: true })
 }
 
 function leave(cause: 'signed-out' | 'refused'): void {
   live.forgetLogin()
   // The address of a page may name a pin or a search of the user. If the page's own peer is down, another one has to send the new page.
-  leaveFor(new URL(`#${cause}=${unfinishedUploads()}`, live.failoverOrigin ?? location.href).href)
+  leaveFor(new URL(`#${cause}=${unfinishedUploads() + failedUploads()}`, live.failoverOrigin ?? location.href).href)
 }
 
 function leaveFor(address: string): void {

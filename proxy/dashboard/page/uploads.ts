@@ -72,6 +72,10 @@ export function unfinishedUploads(): number {
   return uploads.filter(({ state }) => state === 'running' || state === 'waiting').length
 }
 
+export function failedUploads(): number {
+  return inState('failed').length
+}
+
 /** Closes the rows that need no attention. */
 export function closeAddedUploads(): void {
   uploads = uploads.filter(upload => !isPlainlyAdded(upload))
@@ -101,6 +105,7 @@ async function run(upload: Upload): Promise<void> {
   store.invalidate()
   runNext()
   store.onChange()
+  if (!isPlainlyAdded(upload)) document.querySelector('.uploads ul')?.scrollTo(0, 0)
 }
 
 function inState(wanted: Upload['state']): readonly Upload[] {

@@ -1,11 +1,15 @@
 /** The page of a peer as it is served: its size, its policy, and who may use it. */
 import assert from 'node:assert/strict'
+import { mkdtempDisposable, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { pageTypes } from '../../../proxy/dashboard/page-files.ts'
 import { defaultCors } from '../../../proxy/http/cors.ts'
 import { ownPageHeader } from '../../../src/api/json/fault.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
 import { testCid } from '../../support/cids.ts'
+import { peerIds } from '../../support/peer-ids.ts'
 import { openTestServer, untilPolicyAllows } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
@@ -95,6 +99,26 @@ test('the page of this peer and those of members may pin, and others may not', a
     }
   })
   assert.equal(preflight.headers.get('access-control-allow-headers'), 'authorization')
+})
+
+test("a member's page is still allowed after a restart without that member, until it is removed", async () => {
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-origins-'))
+  const originsFile = join(folder.path, 'origins.json')
+  await writeFile(originsFile, 'damaged')
+  const origin = 'http://127.0.0.1:9104'
+  const cluster = await testCluster({ peers: 3 })
+  cluster.member(2).peer.offer({ rest: [parseMultiaddr('/ip4/127.0.0.1/tcp/9104')] })
+  const statusAfterStart = async () => {
+    await using server = await openTestServer(cluster, { originsFile })
+    // An unknown origin waits until the members have been asked.
+    await (await fetch(`${server.url}/version`, { headers: { origin: 'http://127.0.0.1:1' } })).text()
+    return (await fetch(`${server.url}/version`, { headers: { origin } })).status
+  }
+  assert.equal(await statusAfterStart(), 200)
+  await cluster.member(2).stop()
+  assert.equal(await statusAfterStart(), 200)
+  await cluster.removePeer(peerIds[2], { force: true })
+  assert.equal(await statusAfterStart(), 403)
 })
 
 test('a name that was pointed to this machine is not that of its page', async () => {
