@@ -289,8 +289,9 @@ class LiveState {
     const signal = AbortSignal.timeout(membersTimeoutMs)
     try {
       // A customer may not list the peers, but may ask the one that answers for its addresses.
+      // A peer that is down or starting names no ports, and the page may need those that it has named before.
       for await (const info of this.isRestricted ? [await this.#client.id({ signal })] : this.#client.peers({ signal }))
-        if (info.error === '' || !this.#infos.has(info.id)) this.#infos.set(info.id, info)
+        if (Object.keys(info.services ?? {}).length > 0 || !this.#infos.has(info.id)) this.#infos.set(info.id, info)
     } catch {
       // The overview reports failures.
     }

@@ -19,6 +19,14 @@ import { RandomActions } from './random-actions.ts'
 // Covers: proxy/dashboard
 
 type Width = keyof typeof widths
+
+interface OpenOptions {
+  readonly login?: string
+  readonly peer?: number
+  /** Waits until the page knows the other peers, and they have allowed it to call them. */
+  readonly failsOver?: boolean
+}
+
 const bothWidths = Object.keys(widths) as readonly Width[] // the literal has no other keys
 const peers = [0, 1, 2]
 const reassurance = /all is well|all well|all reachable|safe|up to date|live from|may fail|nothing is lost|no problems|has its copies/i
@@ -43,26 +51,16 @@ describe('the dashboard on a real cluster', { skip }, () => {
     return (await pinNamed(name)) ?? assert.fail()
   }
 
-  async function open(width: Width, route: string, { login, peer = 0 }: { login?: string; peer?: number } = {}): Promise<DashboardTab> {
+  async function open(width: Width, route: string, { login, peer = 0, failsOver = false }: OpenOptions = {}): Promise<DashboardTab> {
     const tab = ofTest.use(await DashboardTab.inNewContext(browser, urlOfPeer(peer), { width, login }))
     ofTest.defer(() => assert.deepEqual(tab.errors, []))
-    await tab.goTo(route)
+    const allowed = failsOver ? [1, 2].map(number => tab.page.waitForResponse(`${urlOfPeer(number)}/health`)) : []
+    await Promise.all([...allowed, tab.goTo(route)])
     await tab.page.getByRole('heading', { level: 1 }).waitFor()
     return tab
   }
 
-  /** Opens a tab of each width at peer 0, and waits until the other peers have told it that it may call them. */
-  function openForFailover(route: string): Promise<readonly DashboardTab[]> {
-    return Promise.all(
-      bothWidths.map(async width => {
-        const tab = await open(width, route)
-        const allowed = [1, 2].map(number => tab.page.waitForResponse(`${urlOfPeer(number)}/health`))
-        await Promise.all([...allowed, tab.page.reload()])
-        await tab.page.getByRole('heading', { level: 1 }).waitFor()
-        return tab
-      })
-    )
-  }
+  const openForFailover = (route: string) => Promise.all(bothWidths.map(width => open(width, route, { failsOver: true })))
 
   /** Keeps the uploads of a tab from reaching the peer, until the result is called. */
   async function holdUploads({ page }: DashboardTab): Promise<() => void> {
@@ -105,7 +103,7 @@ describe('the dashboard on a real cluster', { skip }, () => {
   atBothWidthsAtOnce('a healthy cluster raises no alarm, also if the browser loses a request of each kind', async width => {
     await upload(`healthy ${width}`)
     await until('nothing is wrong', async () => (await client().overview()).problems.length === 0)
-    const tab = await open(width, '')
+    const tab = await open(width, '', { failsOver: true })
     await tab.see('All is well.')
     const { page } = tab
     await page.evaluate(`alarms = new Set(); new MutationObserver(() => {
@@ -122,7 +120,8 @@ describe('the dashboard on a real cluster', { skip }, () => {
     })
     // An event makes the page read at once.
     await client().addToken(`event-${width}`, {})
-    await until('the overview is read again', () => countOf('/health/overview') > 1)
+    await until('the overview is read again', async () => countOf('/health/overview') > 1 || page.evaluate('alarms.size'))
+    assert.deepEqual(await page.evaluate('[...alarms]'), [])
     for (const route of ['pins', 'peers', 'events']) await tab.goTo(route)
     await tab.see('What the peers decided')
     await tab.goTo('peers')
