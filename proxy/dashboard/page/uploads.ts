@@ -45,11 +45,15 @@ interface Upload {
 const runningMax = 2
 /** Rows for each of the states `waiting` and `added`. Further ones are only counted. */
 const rowsMax = 3
+const drawMs = 50
 const pinsMs = { busy: 1_000, idle: 10_000 }
 
 /** The oldest first. */
 let uploads: readonly Upload[] = []
 let lastKey = 0
+let drawTimer: ReturnType<typeof setTimeout> | undefined
+/** Whether a failure or a question is new, and has to be scrolled into view. */
+let hasNews = false
 
 /** The pins of the added rows as they are now, so that no row goes on saying "Safe". */
 const pins = new Query<ReadonlyMap<Cid, ShownPin | undefined>>({
@@ -66,6 +70,7 @@ const pins = new Query<ReadonlyMap<Cid, ShownPin | undefined>>({
 export function startUpload(job: Job): void {
   uploads = [...uploads, { key: ++lastKey, job, stop: new AbortController(), state: 'waiting', text: 'Waiting', done: 0 }]
   runNext()
+  drawSoon()
 }
 
 export function unfinishedUploads(): number {
@@ -90,13 +95,13 @@ async function run(upload: Upload): Promise<void> {
   const { signal } = upload.stop
   const show = (text: string, done: number) => {
     Object.assign(upload, { text, done })
-    store.onChange()
+    drawSoon()
   }
   upload.state = 'running'
   show('Starting', 0)
   try {
-    if (live.readOnlyReason !== '') throw new Error(live.readOnlyReason)
-    upload.outcome = await upload.job.run(signal, show)
+    // A cluster without a leader may have one in a moment, so only the peer refuses for that.
+    upload.outcome = await (live.connection === 'offline' ? Promise.reject(new Error(live.readOnlyReason)) : upload.job.run(signal, show))
     upload.state = 'added'
   } catch (error) {
     upload.state = 'failed'
@@ -104,8 +109,18 @@ async function run(upload: Upload): Promise<void> {
   }
   store.invalidate()
   runNext()
-  store.onChange()
-  if (!isPlainlyAdded(upload)) document.querySelector('.uploads ul')?.scrollTo(0, 0)
+  hasNews ||= !isPlainlyAdded(upload)
+  drawSoon()
+}
+
+/** Thousands of uploads may fail at once, and drawing after each would block the tab. */
+function drawSoon(): void {
+  drawTimer ??= setTimeout(() => {
+    drawTimer = undefined
+    store.onChange()
+    if (hasNews) document.querySelector('.uploads ul')?.scrollTo(0, 0)
+    hasNews = false
+  }, drawMs)
 }
 
 function inState(wanted: Upload['state']): readonly Upload[] {
