@@ -101,7 +101,7 @@ function draw(): void {
   main.toggleAttribute('aria-busy', connection === 'connecting')
   document.body.classList.toggle('offline', connection === 'offline')
   update(main, nodes)
-  update(byId('notices'), [notice || (page && minorityNotice()), uploadsPanel()])
+  update(byId('notices'), [page && minorityNotice(), notice, uploadsPanel()])
   drawShell()
 }
 

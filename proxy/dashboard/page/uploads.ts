@@ -51,7 +51,7 @@ const pinsMs = { busy: 1_000, idle: 10_000 }
 /** The oldest first. */
 let uploads: readonly Upload[] = []
 let lastKey = 0
-let drawTimer: ReturnType<typeof setTimeout> | undefined
+let isDrawDue = false
 /** Whether a failure or a question is new, and has to be scrolled into view. */
 let hasNews = false
 
@@ -115,8 +115,10 @@ async function run(upload: Upload): Promise<void> {
 
 /** Thousands of uploads may fail at once, and drawing after each would block the tab. */
 function drawSoon(): void {
-  drawTimer ??= setTimeout(() => {
-    drawTimer = undefined
+  if (isDrawDue) return
+  isDrawDue = true
+  setTimeout(() => {
+    isDrawDue = false
     store.onChange()
     if (hasNews) document.querySelector('.uploads ul')?.scrollTo(0, 0)
     hasNews = false

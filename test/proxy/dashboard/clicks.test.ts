@@ -303,6 +303,7 @@ describe('the dashboard', { skip }, () => {
     changeOverview(cluster, { leader: null })
     await dashboard.goTo('peers')
     await dashboard.page.reload()
+    await dashboard.see('peer-0 has no majority. It may not know the latest changes.')
     // Playwright would wait until it does something.
     await dashboard.page.getByRole('button', { name: 'Invite a peer' }).click({ force: true })
     await dashboard.see('The cluster has no majority, so nothing can be changed now.')
