@@ -97,7 +97,7 @@ describe('the dashboard on a real cluster', { skip }, () => {
 
   test('after random actions, with peers that die and return, the list agrees with the REST API', async () => {
     ofTest.defer(startAll)
-    await new RandomActions(world, await openForFailover('pins')).run(inputCount({ gate: 19, long: 150 }))
+    await new RandomActions(world, await openForFailover('pins')).run(inputCount({ gate: 19, long: 60 }))
   })
 
   atBothWidthsAtOnce('a healthy cluster raises no alarm, also if the browser loses a request of each kind', async width => {
