@@ -96,7 +96,11 @@ export function pinned(call: PinCall, context: PinContext): PinEdit {
   const mayPlace = service === undefined ? own.length === present.length : before === undefined
   const bytes = size ?? own.find(request => request.size !== undefined)?.size ?? null
   const kept = { ...slot, ...(old?.choice && { choice: old.choice }) }
-  const request = { ...asked(call, old, context), ...kept, ...(bytes !== null && slot.key !== '' && { size: bytes }) }
+  const request = {
+    ...(unchanged(call, old, context) ?? asked(call, old, context)),
+    ...kept,
+    ...(bytes !== null && slot.key !== '' && { size: bytes })
+  }
   const prefix = scope?.prefix ?? context.prefixOf(request.name)
   const requests = [...(request.key === '' ? others : withRoomFor(request, { old, others, prefix })), request]
   const mode = source?.mode ?? call.mode ?? (isRenewal(call) && own.length > 0 ? before?.mode : undefined) ?? 'recursive'
@@ -364,6 +368,11 @@ export function withDefaultName(call: PinCall, prefixOf: PrefixOf): PinCall {
   const { name, defaultName, scope } = call
   if (name || !defaultName || prefixOf(underPrefix(scope?.prefix ?? '', defaultName)) !== scope?.prefix) return call
   return { ...call, name: defaultName }
+}
+
+/** The request as it is, if the call asks to keep it. Its time is new, because a rollback knows its request by that. */
+function unchanged({ existing }: PinCall, old: PinRequest | undefined, { time, wallMs }: PinContext): PinRequest | undefined {
+  return existing === 'keep' && old && !hasExpired(old, time.passedMs()) ? { ...old, created: timeOfRequest(wallMs, old) } : undefined
 }
 
 /** The options of the request. @param old the request that it replaces */

@@ -18,6 +18,8 @@ export interface AddOptions extends Omit<PinOptions, 'mode' | 'pinUpdate'> {
   readonly usesImportSettings?: boolean | undefined
   /** Without `name`, each pin is named after its file or folder. */
   readonly isNamedAfterFiles?: boolean | undefined
+  /** With `keep`, content that the caller has pinned already keeps its name, copies and expiry. Default: `replace`. */
+  readonly existing?: 'replace' | 'keep' | undefined
   /** When the upload succeeds. By default that is when it survives the loss of any one machine; `committed` waits for no copy. */
   readonly wait?: ReturnLevel | undefined
   /** Twice a second while the peer waits for copies, adds an item with their progress. */
@@ -59,13 +61,14 @@ component(addedFileJson, 'Added', 'A file or a folder of an upload.', {
 })
 
 export function writeAddOptions(options: AddOptions): URLSearchParams {
-  const { isWrapped, cidVersion, usesImportSettings, isNamedAfterFiles, wait, showsCopies, staging, ...pin } = options
+  const { isWrapped, cidVersion, usesImportSettings, isNamedAfterFiles, existing, wait, showsCopies, staging, ...pin } = options
   const own = queryOf({
     'stream-channels': true,
     'wrap-with-directory': isWrapped,
     'cid-version': cidVersion,
     'import-settings': usesImportSettings,
     'file-names': isNamedAfterFiles,
+    existing,
     wait,
     'copy-progress': showsCopies
   })
