@@ -66,7 +66,8 @@ export const pins: Chapter = {
     run('status $three --local'),
     run('status --filter pinned'),
     run('status --filter error'),
-    run('status --shortage short'),
+    // The leader counts in the background, so its last count may be from before the latest copies.
+    run('status --shortage short', { awaits: /^(?!.*\nout )/s }),
     run('status --weakest'),
     run('status $six'),
     failing(run('status nonsense')),
