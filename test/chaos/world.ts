@@ -1,8 +1,11 @@
 /** A cluster of real daemons under load, each in a network and on a disk of its own, and what can be asked of it as a whole. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
+import { FlotillaClient } from '../../src/client/node-client.ts'
 import { deadline } from '../../src/runtime/lifetime.ts'
 import { Random } from '../sim/random.ts'
 import { PinStorm } from '../support/pin-storm.ts'
+import { settled } from '../support/settled.ts'
 import { until } from '../support/until.ts'
 import type { Bridge } from './bridge.ts'
 import { Client } from './client.ts'
@@ -122,6 +125,9 @@ export class World implements AsyncDisposable {
       return { id, proxy, rest, kubo: url }
     })
     if (first === undefined) return
+    // With etcd, a peer takes pins before it has links to the others, and an upload needs a second member.
+    const members = founders.map(({ url }) => ({ client: () => new FlotillaClient({ address: url }) }))
+    await settled(members, { ignoresKubos: true })
     this.storm = new PinStorm([first, ...others], this.random.fork(), { isLight })
     await this.storm.start()
   }

@@ -15,7 +15,7 @@ import { startCluster, type TestCluster } from '../support/test-cluster.ts'
 
 const [a, b] = [testCid(1), testCid(2)]
 
-/** These commands would start processes, or do something else each time, so they have an option that they refuse. */
+/** These commands would start processes, or do something else each time, so they get an option that prevents it. */
 const refused: Readonly<Record<string, readonly string[]>> = {
   up: ['--peers', '0'],
   daemon: ['--bootstrap', 'nope', '--no-json'],
@@ -24,7 +24,9 @@ const refused: Readonly<Record<string, readonly string[]>> = {
   // Each token is another one.
   'token add': ['--for', 'soon'],
   // It would make a folder, and another snapshot each time.
-  'backup create': ['--limit-rate', 'fast']
+  'backup create': ['--limit-rate', 'fast'],
+  // It would write into the current folder, and find its file there the next time.
+  get: ['--output-dir=-']
 }
 
 /** What yargs knows of a command. */
@@ -101,7 +103,9 @@ suite('every command', () => {
       assert.deepEqual(await run([...path, '--', ...before, b]), plain)
       const { code, err } = await run([...path, ...before, '--', '--help'])
       assert.notEqual(code, 0)
-      assert.match(err, /^flotilla: .*--help/, 'what stands behind it is no option')
+      // `backup get` takes it for the name of a pin, and asks for its output before it looks the name up.
+      const expected = name.join(' ') === 'backup get' ? /^flotilla: give either -o/ : /^flotilla: .*--help/
+      assert.match(err, expected, 'what stands behind it is no option')
     })
   }
 })

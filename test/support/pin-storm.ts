@@ -215,8 +215,9 @@ async function added(url: string, content: Uint8Array<ArrayBuffer>): Promise<Cid
   form.append('file', new Blob([content]))
   const { text } = await post(`${url}?cid-version=1&chunker=size-1024&quieter=true`, { body: form })
   const last = text.trimEnd().split('\n').at(-1)
-  if (!last) throw new Error(`${url} names no root`)
-  return parseCid(JSON.parse(last).Hash)
+  const root = last && JSON.parse(last).Hash
+  if (!root) throw new Error(`${url} names no root: ${text}`)
+  return parseCid(root)
 }
 
 async function post(url: string, init: RequestInit = {}): Promise<{ status: number; text: string }> {

@@ -48,7 +48,7 @@ async function pathsOf(server: TestServer): Promise<Paths> {
 }
 
 /** They end the peer, never end themselves, or need a Kubo or users, which this cluster has not. */
-const left = ['/add', '/changes', '/token']
+const left = ['/add', '/add/leaves', '/changes', '/token']
 const cids = [1, 2, 3].map(number => String(testCid(number)))
 /** Texts that mean something to some option. */
 const known = [...cids, ...peerIds, '48h', 'freespace', 'pinned,error', 'pin', 'id 1', '/ip4/1.2.3.4/tcp/4001']
