@@ -332,7 +332,11 @@ export class LinkKeeper {
       const [calls, messages] = await Promise.all(opening)
       if (calls === undefined || messages === undefined) throw new Error('two protocols, two streams')
       const onHello = (theirs: Hello): void => this.#parts.onHello(theirs, connection)
-      return await OutboundLink.open({ peer: this.#parts.peer, calls, messages, onHello }, hello, signal)
+      const link = await OutboundLink.open({ peer: this.#parts.peer, calls, messages, onHello }, hello, signal)
+      // A refusal closes only the links that are open, so one that came during this handshake has missed this link.
+      const refusal = this.#parts.refusal()
+      if (refusal !== undefined) throw refusal
+      return link
     } catch (error) {
       for (const one of await Promise.allSettled(opening)) if (one.status === 'fulfilled') one.value.abort(new Error('no link'))
       throw error

@@ -1,6 +1,7 @@
 /** A peer of 0.7.0 and one of this version refuse each other, whichever came first, until the old one is upgraded to 0.8.0. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { messageOf } from '../../src/errors.ts'
 import { inline } from '../support/cids.ts'
 import { type Command, ownDaemon } from '../support/daemon-process.ts'
 import { type Daemon, Daemons } from '../support/daemons.ts'
@@ -23,13 +24,18 @@ async function assertRefused({ current, old, name }: { current: Daemon; old: Dae
   const advice = new RegExp(`^${name} runs flotilla 0\\.7\\.0, .*: upgrade to 0\\.8\\.0 first`)
   await current.process.says('upgrade to 0.8.0 first')
   await old.process.says('run the same release on both')
+  let seen = ''
   const isShown = async () => {
     const problem = (await current.client.overview()).problemDetails?.find(({ code }) => code === 'peer-outdated')
     const listed = (await collect(current.client.peers())).find(peer => peer.name === name)
+    seen = `health: ${problem?.text}; list: ${listed?.error}`
     return advice.test(problem?.text ?? '') && advice.test(listed?.error ?? '')
   }
   // The ports open later than the links.
-  await until('health and the list of peers give the advice', () => isShown().catch(() => false), timeoutMs)
+  const noteFailure = (error: unknown) => void (seen = messageOf(error))
+  await until('health and the list of peers give the advice', () => isShown().catch(noteFailure), timeoutMs).catch(error =>
+    assert.fail(`${error.message}: ${seen}\n${current.process.output}`)
+  )
 }
 
 async function twoVotersAt({ client }: Daemon): Promise<void> {

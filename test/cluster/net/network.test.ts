@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
+import { OutboundLink } from '../../../cluster/net/outbound-link.ts'
 import { ClusterError, isFault, refused } from '../../../src/errors.ts'
 import { openLog } from '../../../src/runtime/log.ts'
 import { parseMultiaddr } from '../../../src/text/codec.ts'
@@ -217,6 +218,20 @@ test('a refused member has no link in either direction, and both sides learn why
   await until('b is told', refusalAtB)
   await assert.rejects(a.call(b.self, 'echo', nothing), { code: 'refused', message: 'b is too old' })
   assert.deepEqual([a.isConnected(b.self), b.isConnected(a.self)], [false, false])
+})
+
+test('a refusal that comes while a link is being opened ends that link too', async t => {
+  await using a = await openNetwork({ cluster: 'one' })
+  await using b = await openNetwork({ cluster: 'one' })
+  const { open } = OutboundLink
+  t.mock.method(OutboundLink, 'open', async (...given: Parameters<typeof open>) => {
+    const link = await open(...given)
+    if (given[0].peer === b.self) a.refuse(b.self, refused('b is too old'))
+    return link
+  })
+  introduce(a, b)
+  await assert.rejects(a.call(b.self, 'echo', nothing), { message: 'b is too old' })
+  assert.equal(a.isConnected(b.self), false)
 })
 
 test('a newcomer without a cluster may ask, and its links are judged again when it has joined one', async () => {
