@@ -44,8 +44,8 @@ function layOut(overview: Overview, shortage: Shortage | null, listed: readonly 
   return String(screen)
 }
 
-/** The problem and its first remedy; a later one may be a last resort. The two commonest ones have long texts, which the list of problems has in full. */
-function headlineOf({ code, text, help, peers: ids }: Problem, { peers }: Overview): string {
+/** The problem and its first remedy; a later one may be a last resort. The commonest and the gravest ones have long texts, which the list of problems has in full. */
+function headlineOf({ code, text, help, figures, peers: ids }: Problem, { peers }: Overview): string {
   const own = peers.filter(({ id }) => ids.includes(id)).toSorted(byName)
   const [first] = own
   const [remedy] = help
@@ -53,6 +53,8 @@ function headlineOf({ code, text, help, peers: ids }: Problem, { peers }: Overvi
     return own.length === 1 ? `The Kubo of ${first?.name} does not answer: start it.` : `${own.length} Kubos do not answer: start them.`
   if (code === 'peer-unreachable' && first && !dutyLabel(first) && remedy?.text.startsWith('It catches up'))
     return `${first.name || first.id} does not answer: start flotilla there, or check its network.`
+  if (code === 'pins-lost-everywhere' && figures.pins)
+    return `${counted(figures.pins, 'pin')} ${figures.pins === 1 ? 'is' : 'are'} lost: run "flotilla backup restore TARGET --lost".`
   return [text, remedy?.text].filter(Boolean).join(' ')
 }
 
