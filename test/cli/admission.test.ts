@@ -16,7 +16,6 @@ test('after "config set admission=invitation", the secret of a stolen machine ad
 
 for (const engine of ['Raft', 'etcd']) {
   const skip = engine === 'etcd' && withoutEtcd
-  // Evidence for: Add a peer
   test(`${engine}: the secret of a revoked invitation admits no peer, also after a restart, unless that is set for the cluster`, {
     skip
   }, async () => {

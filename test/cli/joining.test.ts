@@ -81,7 +81,7 @@ test('an invitation leads into the cluster it is from and into no other one, tho
   assert.equal((await client.overview()).peers.length, 1)
 })
 
-// Evidence for: A lost majority; RS29
+// Evidence for: RS29
 test('members of a cluster that was recovered from are not mixed into the new one, whatever they remember', async t => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = world.hosts as [TestHost, TestHost, TestHost]

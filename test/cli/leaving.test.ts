@@ -59,7 +59,7 @@ async function leaderOf(hosts: readonly TestHost[]): Promise<TestHost> {
   })
 }
 
-// Evidence for: Leave; RS26; RS31
+// Evidence for: RS26; RS31
 test('the leader leaves: it hands over, its pins go to others, its process ends with 0, and it stands by when it is started again', async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   await clusterOf(world.hosts)
@@ -89,7 +89,6 @@ test('the leader leaves: it hands over, its pins go to others, its process ends 
   assert.equal(await leader.ended(), 0, 'who is out already only ends')
 })
 
-// Evidence for: Leave
 test('a peer that would leave no majority behind stays, and runs on; the last one also by force', async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   await clusterOf(world.hosts)

@@ -73,7 +73,7 @@ test('a folder of several voters is not imported into', async () => {
   assert.deepEqual(await cids(stopped), ['a', 'b', 'c'])
 })
 
-// Evidence for: A lost majority; RS29
+// Evidence for: The majority is lost; RS29
 test('a survivor goes on alone with all it has, in another cluster, and others join it', async () => {
   await using peers = await TestPeers.open()
   await stoppedThree(peers)

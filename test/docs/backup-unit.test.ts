@@ -39,7 +39,7 @@ async function runUnit(root: string): Promise<string> {
   return (await run(program, words, { env })).stdout
 }
 
-// Evidence for: Import
+// Evidence for: A backup names what it lacks
 test('the unit writes a backup that restores into an empty cluster; a dead CID does not fail it, and a failure does not stop the check', async () => {
   await using opened = new AsyncDisposableStack()
   const root = await mkdtemp(join(tmpdir(), 'flotilla-backup-'))

@@ -9,8 +9,8 @@ const text = (path: string) => readFileSync(join(root, path), 'utf8')
 
 const captures = (path: string, pattern: RegExp) => [...text(path).matchAll(pattern)].map(([, captured = '']) => captured)
 
-/** The bold words that begin a paragraph or an item of a list. */
-const promiseName = /^(?:- |\d\. )?\*\*(.+?)[.,]?\*\*/gm
+/** The bold words that begin a paragraph, an item of a list or a row of a table. */
+const promiseName = /^(?:- |\d\. |\| )?\*\*(.+?)[.,]?\*\*/gm
 const promised = new Set(['README.md', 'docs/reference/guarantees.md', 'test/scenarios.md'].flatMap(page => captures(page, promiseName)))
 /** Only a comment above a test or its loop counts, so one that outlives its test is no evidence. */
 const evidenceComment = /^ *\/\/ Evidence for: (.+)(?=(?:\n *(?:\/\/|for |if ).*)*\n *(?:await t\.)?(?:test|suite|describe)\()/gm

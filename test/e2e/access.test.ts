@@ -84,7 +84,6 @@ const rows: readonly Row[] = page.split(/^## /m).flatMap(section => {
   )
 })
 
-// Evidence for: Rights
 test('the page has rows for every port', () => {
   assert.deepEqual([...new Set(rows.map(({ port }) => port))], [9094, 9095, 9097, 9098, 8888])
   assert.ok(rows.length > 20)

@@ -68,7 +68,6 @@ test('files and folders have the CIDs of ipfs add with the same options', async 
   }
 })
 
-// Evidence for: Upload
 test('a garbage collection right behind the answer leaves the content, also while another peer is to fetch it', async () => {
   const [first, second] = cluster.peers.map(({ id }) => id)
   for (const holder of [first, second]) {
@@ -82,7 +81,6 @@ test('a garbage collection right behind the answer leaves the content, also whil
   }
 })
 
-// Evidence for: Upload
 test('content whose pin is refused does not stay pinned in Kubo', async () => {
   const bytes = randomBytes(100)
   const { status, answer } = await add('replication-min=5&replication-max=5', { x: bytes })
@@ -92,7 +90,6 @@ test('content whose pin is refused does not stay pinned in Kubo', async () => {
   await until('the pin to be gone', async () => !(await cluster.hasPin(0, stored[0]?.cid ?? '')))
 })
 
-// Evidence for: Upload
 test('an upload that breaks off at a changed file or an empty pipe leaves no pin, also of the paths before it', async () => {
   const [whole, changing] = [join(cluster.dir, 'whole'), join(cluster.dir, 'changing')]
   for (const path of [whole, changing]) await writeFile(path, randomBytes(2_000_000))

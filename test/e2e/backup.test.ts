@@ -142,7 +142,6 @@ describe('a backup of two peers with one copy of each pin', () => {
     await until('both peers have the pin that asks for more', async () => (await restored.holders(cids.many)).length === 2)
   })
 
-  // Evidence for: Restore a backup
   test('a restore into a running cluster keeps what has changed, and sends only a block that a Kubo has lost', async () => {
     const { client } = restored.peer(0)
     await client.pin(cids.small, { name: 'renamed', metadata: { new: 'yes' }, ...oneCopy })
@@ -160,7 +159,6 @@ describe('a backup of two peers with one copy of each pin', () => {
     await assertTree(kubo, cids.tree)
   })
 
-  // Evidence for: Restore a backup
   test('a new version of a tree adds only its new blocks, and a flipped byte costs only its pin', async () => {
     const added = randomBytes(3_000)
     const next = await addFolder({ ...files, added })
@@ -196,7 +194,7 @@ describe('a backup of two peers with one copy of each pin', () => {
       assert.equal((await backup(saved, [verb, own], { FLOTILLA_TOKEN: customerToken })).error.code, 'unauthorized')
   })
 
-  // Evidence for: Backup
+  // Evidence for: A backup names what it lacks
   test('without the keys or the tokens, a backup is incomplete for every command, unless it was asked to leave them out', async () => {
     const keyless = join(folder, 'keyless')
     const { client } = saved.peer(0)
@@ -233,7 +231,7 @@ describe('a backup of two peers with one copy of each pin', () => {
     assert.equal((await backup(saved, ['restore', keyed], passphrase)).code, 0)
   })
 
-  // Evidence for: Backup
+  // Evidence for: A backup names what it lacks
   test('the pins of a holder that is down are named, the rest is saved, and the exit code is 3', async () => {
     await saved.kubo(1).kill()
     const { code, state, unsaved, err } = await backup(saved, ['create', join(folder, 'partial'), '--prefix', 's', '--without-keys'])

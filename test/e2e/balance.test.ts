@@ -16,7 +16,6 @@ const diskBytes = 20_000_000
 const copies = 3
 const slowMs = 120_000
 
-// Evidence for: Balance
 test('three peers at 90 % and an empty one even out, with few moves and no pin below its minimum', { timeout: 600_000 }, async t => {
   await using world = await KuboWorld.open({
     peers: 3,

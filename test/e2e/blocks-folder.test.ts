@@ -43,7 +43,6 @@ const ways = {
   }
 }
 
-// Evidence for: Space
 for (const [way, point] of Object.entries(ways))
   test(`blocks that ${way} puts on another disk are limited by that disk`, { timeout }, async context => {
     const disk = await smallDisk(context, { mebibytes: 64 })

@@ -47,7 +47,7 @@ const exists = (path: string) =>
     () => false
   )
 
-// Evidence for: Recover
+// Evidence for: A successful check has read every block
 test('asked to recover a pin, the peer that lacks a block gets it from the other, under a pin that stays', async () => {
   const { cid, leaves } = await added('one')
   const lost = [leaves[3], leaves[8]].map(leaf => fileOf(leaf as Cid))
@@ -59,7 +59,7 @@ test('asked to recover a pin, the peer that lacks a block gets it from the other
   await until('two copies', async () => [...(await client.status(cid)).peers.values()].every(({ status }) => status === 'pinned'))
 })
 
-// Evidence for: Recover
+// Evidence for: A successful check has read every block
 test('asked to recover everything, each peer finds what it lacks by itself', async () => {
   const { leaves } = await added('two')
   const lost = fileOf(leaves[5] as Cid)
@@ -69,7 +69,7 @@ test('asked to recover everything, each peer finds what it lacks by itself', asy
   await until('the block to be back', () => exists(lost))
 })
 
-// Evidence for: Recover
+// Evidence for: A successful check has read every block
 test('the command ends with 0 once a corrupt block is repaired, and with 1 while no holder has it intact', async () => {
   const { cid, leaves } = await added('three')
   const [own, other] = [fileOf(leaves[2] as Cid), fileOf(leaves[2] as Cid, 0)]

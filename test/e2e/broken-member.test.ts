@@ -10,7 +10,6 @@ import { until } from '../support/until.ts'
 
 // Covers: cluster/repair, cluster/kubo, cluster/health
 
-// Evidence for: Copies that keep failing
 test('copies leave a Kubo whose folder of blocks is gone, and it stays in health and gets no new pins until it can write', async () => {
   await using world = await KuboWorld.open({ peers: 3 })
   const { client } = world.peer(0)
@@ -42,7 +41,6 @@ test('copies leave a Kubo whose folder of blocks is gone, and it stays in health
   assert.ok((await world.holders(await pinThere())).includes(2))
 })
 
-// Evidence for: Places of copies
 test('a chosen peer whose Kubo cannot write gets a stand-in for an old and a new pin, and both return once it can', async () => {
   await using world = await KuboWorld.open({ peers: 3 })
   const { client } = world.peer(0)

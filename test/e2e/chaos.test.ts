@@ -46,8 +46,8 @@ describe('process chaos', { skip: whyNoChaos() ?? false }, () => {
     ],
     ['a one-way cut, a frozen leader, a failing disk and clocks that jump', ['one-way', 'freeze-leader', 'failing-disk', 'clock']]
   ] as const) {
-    // Evidence for: Get and list; A network partition; A one-way or partial partition; A frozen process; A full disk
-    // Evidence for: A failing disk; A clock that jumps; RS8; RS40; RS41; RS61; RS62
+    // Evidence for: A peer lists every change that it has acknowledged; The network splits; A member is sick; A peer's disk is full
+    // Evidence for: A peer's disk fails; One clock is wrong; RS8; RS40; RS41; RS61; RS62
     test(`${title} under load: what clients saw can be explained`, async () => {
       const { summary, output } = await chaos(['--nemesis', nemeses.join('+'), '--seconds', '1', '--seed', '1'])
       assert.deepEqual([summary.violations, summary.undecided], [0, 0], output)
@@ -56,7 +56,7 @@ describe('process chaos', { skip: whyNoChaos() ?? false }, () => {
     })
   }
 
-  // Evidence for: Pin
+  // Evidence for: An acknowledged pin is not forgotten
   test('all of etcd is killed under load: what clients saw can be explained, and no Kubo lacks a block', {
     skip: withoutEtcd
   }, async () => {

@@ -41,7 +41,6 @@ const changingNothing = [
 /** They would change the services of the machine that runs the test. */
 const untried = ['install', 'migrate']
 
-// Evidence for: Exit code
 test('every command that changes something does its work with a closed output, or fails', { timeout: 300_000 }, async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'flotilla-closed-'))
   const commands = await commandsBelow(allCommands)

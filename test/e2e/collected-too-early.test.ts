@@ -21,7 +21,7 @@ async function addLoose(world: KuboWorld, bytes: Buffer<ArrayBuffer>, { onlyHash
 const isWhole = async (world: KuboWorld, number: number, cid: Cid) =>
   (await world.kubo(number).call(`dag/stat?arg=${cid}&offline=true&progress=false`)).status === 200
 
-// Evidence for: Collect garbage
+// Evidence for: Garbage collection keeps pinned content
 test('content that only a pin elsewhere waits for stays until that peer has it, and goes then', { timeout: 240_000 }, async () => {
   await using world = await KuboWorld.open({ peers: 3 })
   const { client } = world.peer(0)

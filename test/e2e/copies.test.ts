@@ -33,7 +33,7 @@ describe('copies', () => {
   })
   after(() => world?.[Symbol.asyncDispose]())
 
-  // Evidence for: Copies that are lost with a peer; Damage is repaired
+  // Evidence for: A peer stays down; Damage is repaired
   test('a peer that is killed loses its pins to others after the delay; when it is back, surplus copies go, and no pin is under-replicated', async () => {
     const before = await world.placements(0)
     const lost = await world.idOf(3)

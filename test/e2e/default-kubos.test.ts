@@ -22,7 +22,7 @@ import { until } from '../support/until.ts'
 const code = 'kubo-needs-restart'
 const configOf = ({ folder }: TestKubo): KuboConfig => JSON.parse(readFileSync(join(folder, 'config'), 'utf8'))
 
-// Evidence for: Power cut of all; A corrupt or missing block in Kubo
+// Evidence for: All machines lose power
 test('the peer sets up its Kubo, health fails until that has restarted, and reads go to a Kubo that hashes meanwhile', async () => {
   await using world = await KuboWorld.open({
     peers: 2,

@@ -145,7 +145,7 @@ test('bad input gets one sentence before any upload, and changes nothing', async
   assert.deepEqual(await state(), before)
 })
 
-// Evidence for: Deploy
+// Evidence for: A deploy is atomic
 test('a call that is interrupted or killed while it waits for copies leaves no name, pin or trash', async () => {
   for (const signal of ['SIGINT', 'SIGKILL'] as const) {
     const nowhere = testCid(signal.length)

@@ -14,7 +14,6 @@ import { until } from '../support/until.ts'
 
 const nameServer = resolve(import.meta.dirname, '../support/name-server.ts')
 
-// Evidence for: Following
 test('a person follows a domain', { skip: whyNoMachines() ?? false, timeout: 180_000 }, async () => {
   await using world = await Machines.open()
   const [archive, home] = [world.add('10.7.0.1/24'), world.add('10.7.0.2/24')]

@@ -84,7 +84,6 @@ test('an EventSource in a page goes on by itself after its peer was killed and s
   assert.deepEqual([...new Set(await names())], [begun, 'first', 'meanwhile'])
 })
 
-// Evidence for: Follow changes
 test('a list that is kept by the feed stays right while its peer is killed, and the next one freezes, under load', {
   timeout: 240_000
 }, async () => {

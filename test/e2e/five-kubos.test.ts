@@ -53,7 +53,7 @@ describe('five Kubos', { timeout: 900_000 }, () => {
   })
   after(() => world[Symbol.asyncDispose]())
 
-  // Evidence for: Copies that are lost with a peer
+  // Evidence for: A peer stays down
   test('a Kubo is killed: its copies are errors, come back on others, and too many go when it is back', { timeout: 300_000 }, async () => {
     const lost = cids[(await holdersOf()).findIndex(holders => holders.includes(4))]
     assert.ok(lost, 'the fifth Kubo has some')

@@ -21,7 +21,6 @@ import { until } from '../support/until.ts'
 
 const dayMs = 86_400_000
 
-// Evidence for: Following
 test('a follower keeps its pins of earlier days while its Kubo is stopped, and pins again what it has lost', async () => {
   await using kubo = await TestKubo.start()
   await using publisher = await TestPublisher.open(kubo)
@@ -61,7 +60,6 @@ test('a follower keeps its pins of earlier days while its Kubo is stopped, and p
   assert.deepEqual([counts(), await isPinned(kept), await isPinned(lost)], ['2 whole, 1 missing', true, true])
 })
 
-// Evidence for: Following
 test('a follower takes a new version that fits only because it shares blocks, and keeps the old one for a day', async () => {
   await using kubo = await TestKubo.start()
   await using source = await TestKubo.start()

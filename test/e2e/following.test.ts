@@ -25,7 +25,6 @@ before(async () => {
 })
 after(() => world?.[Symbol.asyncDispose]())
 
-// Evidence for: Published pinsets; Following
 test('a follower holds published pins, and never touches manual ones', { timeout: 180_000 }, async () => {
   await using follower = await TestFollower.open()
   const { client } = world.peer(0)
@@ -65,7 +64,6 @@ test('a follower holds published pins, and never touches manual ones', { timeout
   })
 })
 
-// Evidence for: Published pinsets
 test('a follower that ends a list while its program does not run notifies the publisher at its next start', async () => {
   await using follower = await TestFollower.open()
   const { client } = world.peer(0)

@@ -106,7 +106,6 @@ describe('a page of another origin', { skip }, () => {
   })
 })
 
-// Evidence for: Rights
 test('a page whose name comes to point to this machine reads nothing from any HTTP port', { skip }, async () => {
   await using kubo = await FakeKubo.start()
   const [port] = await freePorts()

@@ -32,7 +32,6 @@ const has = async (world: KuboWorld, cid: Cid) => (await world.kubo(0).call(`blo
 const collectAtFirst = (world: KuboWorld) => collect(world.peer(0).client.collectGarbage({ which: 'local' }))
 const errorsOf = (items: readonly { readonly error: string }[]) => items.flatMap(({ error }) => error || [])
 
-// Evidence for: Collect garbage
 test('a busy member finishes its uploads and then collects, while another member takes the new ones', async () => {
   await using world = await KuboWorld.open({ peers: 2 })
   const garbage = await upload(world, 'pin=false')
@@ -87,7 +86,6 @@ test('an upload whose blocks are arriving outlasts a collection of the cluster, 
   assert.deepEqual(pinned, [cid])
 })
 
-// Evidence for: Automatic garbage collection
 test('a member with flotilla.auto_gc keeps removed pins through a restart, until they are purged or the oldest must make room', async () => {
   await using world = await KuboWorld.open({
     peers: 1,
@@ -150,7 +148,7 @@ test('a Kubo collects on a disk without a free byte, and says what to do if it c
   assert.deepEqual(errorsOf(await collectAtFirst(world)), [])
 })
 
-// Evidence for: Automatic garbage collection
+// Evidence for: Garbage collection keeps pinned content
 test('a partial pin that has not failed keeps only its own blocks on a full member, also below the nodes of another', async () => {
   await using world = await KuboWorld.open({
     peers: 2,

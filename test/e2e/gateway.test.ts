@@ -366,7 +366,6 @@ describe('a peer that holds nothing, and shows only what is pinned', () => {
     assert.equal((await get(`/ipfs/${site}/`, { host: 'twice.example' })).body, 'home')
   })
 
-  // Evidence for: Gateway
   test('a refused request makes no Kubo fetch anything', async () => {
     const link = (name: string) => dagPb.encode({ Data: Uint8Array.of(8, 1), Links: [{ Name: name, Hash: CID.parse(foreign) }] })
     const inlineFolder = CID.createV1(dagPb.code, identity.digest(link('a')))
@@ -491,7 +490,6 @@ describe('three peers', { skip: chromium === undefined ? 'no Chromium is install
     if (process.env.SCREENSHOTS) await page.screenshot(`${process.env.SCREENSHOTS}/${title} at peer ${number}.png`)
   }
 
-  // Evidence for: Gateway
   test('a browser shows a pinned site through each of them', { timeout: 120_000 }, async () => {
     const root = await pinSite('A pinned site', 0)
     for (const number of [0, 1, 2]) await show(number, root, 'A pinned site')

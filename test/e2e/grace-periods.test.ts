@@ -72,7 +72,6 @@ test('each command of Kubo is known to store nothing, or to name what it stores'
   for (const name of ['car/put', 'dag/merge', 'files/import', 'pin/import']) assert.equal(storingOf('', `/api/v0/${name}`), 'unknown')
 })
 
-// Evidence for: Automatic garbage collection
 test('an automatic collection frees a purged pin, and keeps what was just stored in any way', async () => {
   const folder = await call('add?pin=false&wrap-with-directory=true', randomBytes(600_000))
   const leaf = await call('add?pin=false&cid-version=1&encoding=text', randomBytes(100))

@@ -56,7 +56,7 @@ before(async () => {
 })
 after(() => world[Symbol.asyncDispose]())
 
-// Evidence for: A corrupt or missing block in Kubo; Damage is repaired
+// Evidence for: A block is corrupt; Damage is repaired
 test(`one scrub heals 100 blocks of which one good copy is left, and each peer counts its own (seed ${seed})`, async () => {
   const random = new Random(seed)
   const chosen = new Set(pins.flatMap(({ inner }) => inner))
@@ -86,7 +86,7 @@ test('a corrupt block that a backup meets is replaced without a scrub', async ()
   await untilHealed([sharedLeaf()])
 })
 
-// Evidence for: A corrupt or missing block in Kubo
+// Evidence for: Every copy is lost; A block is corrupt
 test('a block that is bad everywhere is reported with its pins and the way on, and a restore heals all copies', async () => {
   const leaf = sharedLeaf()
   const [first, second, unharmed] = pins.map(({ root }) => root) as [Cid, Cid, Cid]

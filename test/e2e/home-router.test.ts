@@ -36,7 +36,6 @@ function connectHome(router: Machine, inner: Machine): void {
   atRouter('nft', 'add rule ip home through iifname eth0 ct state new drop')
 }
 
-// Evidence for: Following
 test('a follower behind a home router gets its share, and passes block checks', { skip, timeout: 180_000 }, async () => {
   await using world = await Machines.open()
   const outside = world.add(`${publisherIp}/24`)

@@ -15,7 +15,6 @@ import { until } from '../support/until.ts'
 
 const none = '' as Cid
 
-// Evidence for: Following
 test('two lists share one Kubo, and single pins can be excluded', { timeout: 180_000 }, async () => {
   await using follower = await TestFollower.open()
   await using one = await TestPublisher.open(follower.kubo)
@@ -76,7 +75,6 @@ async function added(kubo: TestKubo, bytes: number): Promise<Cid> {
   return parseCid((JSON.parse(text) as { Hash: string }).Hash)
 }
 
-// Evidence for: Following
 test('a follower keeps its pins, whatever the publisher says', { timeout: 180_000 }, async () => {
   await using follower = await TestFollower.open()
   await using publisher = await TestPublisher.open(follower.kubo)
@@ -122,7 +120,6 @@ test('a follower keeps its pins, whatever the publisher says', { timeout: 180_00
   await until('they have left Kubo', async () => (await follower.pins()).keys().every(cid => !pins.has(cid as Cid)))
 })
 
-// Evidence for: Following
 test('many pins that are each a little larger than the list says take no more than the space that was given', async () => {
   await using follower = await TestFollower.open()
   await using publisher = await TestPublisher.open(follower.kubo)
@@ -136,7 +133,6 @@ test('many pins that are each a little larger than the list says take no more th
   })
 })
 
-// Evidence for: Following
 test('a list whose blocks do not come holds up no other list, and can be ended', async () => {
   await using follower = await TestFollower.open()
   await using slow = await TestPublisher.open(follower.kubo)

@@ -9,7 +9,7 @@ import { until } from '../support/until.ts'
 
 // Covers: cluster/kubo, cluster/health
 
-// Evidence for: A hung disk
+// Evidence for: A disk hangs
 test('a Kubo whose disk hangs is named, its peer is not ready, and waiting pins go to other members', async t => {
   const disk = await smallDisk(t, { mebibytes: 2_000, canFreeze: true })
   if (disk === undefined) return
@@ -38,7 +38,7 @@ test('a Kubo whose disk hangs is named, its peer is not ready, and waiting pins 
   await until('it is ready again', async () => (await readiness()) < 300)
 })
 
-// Evidence for: A hung disk
+// Evidence for: A disk hangs
 test('uploads alone reveal a hung disk: the IPFS proxy hands them to another member, and the REST API refuses them', async t => {
   const disk = await smallDisk(t, { mebibytes: 2_000, canFreeze: true })
   if (disk === undefined) return

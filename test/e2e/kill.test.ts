@@ -32,7 +32,7 @@ describe('processes that are killed', () => {
   })
 
   for (const victim of ['leader', 'follower'] as const) {
-    // Evidence for: kill -9 of one peer; kill -9 of one peer; RS3; One machine may fail
+    // Evidence for: A peer crashes; RS3; One machine may fail
     test(`the ${victim} is killed while a client pins through another peer: no error, nothing lost`, async () => {
       const leader = await cluster.leader()
       const killed = victim === 'leader' ? leader : [0, 1, 2].find(number => number !== leader)!

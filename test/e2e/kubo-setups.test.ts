@@ -185,7 +185,6 @@ describe('Kubos on machines of their own', { concurrency: true }, () => {
     }
   )
 
-  // Evidence for: Kubos lose each other
   test('two Kubos that reach each other only by a circuit relay get their copies through the peers', options, async () => {
     await using world = await Machines.open()
     await using stack = new AsyncDisposableStack()

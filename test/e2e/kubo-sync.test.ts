@@ -10,7 +10,7 @@ import { kuboProgram, TestKubo } from '../support/kubo.ts'
 
 // Covers: src/kubo, cli/up, docs/production
 
-// Evidence for: Power cut of all
+// Evidence for: All machines lose power
 for (const way of ['the script', 'flotilla up'])
   test(`${way} makes an older repository sync, changes nothing else, and keeps to an opt-out`, async () => {
     await using kubo = await TestKubo.prepare()

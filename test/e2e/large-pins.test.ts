@@ -53,7 +53,7 @@ async function assertWhole(world: KuboWorld, number: number, cid: Cid) {
   assert.equal(await kubo.missing({ cid, mode: 'recursive' }), null)
 }
 
-// Evidence for: Collect garbage
+// Evidence for: Garbage collection keeps pinned content
 test('a collection skips a member that has a part of a pin, also after a restart, or that is taking an upload', async () => {
   await using world = await KuboWorld.open({ peers: 1 })
   const kubo = world.kubo(0)

@@ -26,6 +26,7 @@ async function runOn({ namespace }: Machine, words: string[], variables = {}): P
   return (await promisify(execFile)('ip', ['netns', 'exec', namespace, ...words], options)).stdout
 }
 
+// Evidence for: The network splits; The majority is lost
 test('uploads go on while a peer is killed or cut off, and reads without a majority', { skip, timeout: 600_000 }, async () => {
   await using world = await Machines.open()
   await using opened = new AsyncDisposableStack()

@@ -65,7 +65,6 @@ async function siteAt({ gateway }: Daemon, id: string): Promise<{ readonly text:
   return { text, sequence: verifiedRecord(id, await record.bytes()).sequence }
 }
 
-// Evidence for: Import; Restore a backup
 test('after the loss of all machines, a restore brings back files, tokens, a site, a deny rule and the list of a follower', {
   timeout: 280_000
 }, async t => {

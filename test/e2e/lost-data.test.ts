@@ -8,7 +8,7 @@ import { until } from '../support/until.ts'
 
 // Covers: cluster/peers, cli/folder
 
-// Evidence for: A lost volume
+// Evidence for: A disk is lost
 test('a former member founds no cluster, whether or not the others answer, until its record is deleted', async () => {
   await using world = await DaemonWorld.open({ variables: { CLUSTER_MDNSINTERVAL: '0s' } })
   const [first, last] = [await world.idOf(0), await world.idOf(2)]

@@ -20,7 +20,7 @@ async function folderAt(world: KuboWorld, number: number): Promise<Cid> {
   return parseCid((JSON.parse(lines.at(-1) ?? '') as { Hash: string }).Hash)
 }
 
-// Evidence for: Kubos that lose their repositories
+// Evidence for: Every copy is lost
 test('a pin that no peer has whole any more is named at once, and before that the Kubos that are not full again', {
   timeout: 240_000
 }, async () => {
@@ -95,6 +95,7 @@ test('a pin that no peer has whole any more is named at once, and before that th
   await until('nothing is wrong', async () => (await problems()) === '', 30_000)
 })
 
+// Evidence for: Every copy is lost
 test('a pin that is lost with its peer is named, and one that never arrived raises no alarm', { timeout: 240_000 }, async () => {
   await using world = await KuboWorld.open({ peers: 3, variables: { CLUSTER_IPFSHTTP_PINTIMEOUT: '3s' } })
   const gone = await world.idOf(2)

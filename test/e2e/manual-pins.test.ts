@@ -58,7 +58,7 @@ async function wantedForAWhile(cid: Cid, mode: PinMode): Promise<readonly [strin
 for (const version of [0, 1] as const) {
   const kind = version === 1 ? 'a raw block' : 'a node'
 
-  // Evidence for: Unpin
+  // Evidence for: An unpin removes only your own request
   test(`${kind} that was pinned by hand stays pinned, with its name, and is not renamed meanwhile`, async () => {
     for (const wanted of ['recursive', 'direct'] as const) {
       const cid = await file(`by hand, then wanted as ${wanted}, ${version}`, version)
@@ -150,7 +150,6 @@ test('a pin of the cluster leaves Kubo also if the same content was uploaded aga
   }
 })
 
-// Evidence for: Upload
 test('an upload that is refused for too few members leaves a pin that was just made by hand, at both ports', async () => {
   const text = 'by hand, then refused'
   const cid = await file(text, 0)

@@ -9,7 +9,7 @@ import { until } from '../support/until.ts'
 
 // Covers: cluster/tracker/versions
 
-// Evidence for: Collect garbage
+// Evidence for: Garbage collection keeps pinned content
 test('an old version outlasts a crash, a collection and pin/rm, and keeps its peer in the cluster, until a takedown', async () => {
   await using world = await KuboWorld.open({ peers: 2 })
   const { client } = world.peer(0)

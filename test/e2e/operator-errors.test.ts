@@ -82,7 +82,7 @@ describe('mistakes', () => {
     assert.match(said, /has no cluster.secret, so anybody could join/)
   })
 
-  // Evidence for: A wrong secret; RS12
+  // Evidence for: RS12
   test('a wrong secret: the newcomer ends with a sentence that says so, and shows no secret', async () => {
     const wrong = '11'.repeat(32)
     const { code, said } = await flotilla(['daemon', '--bootstrap', bootstrap()], await init('wrong-secret', wrong))
@@ -175,7 +175,7 @@ describe('mistakes', () => {
     assert.match(said, /the data folder belongs to cluster .* is a member of another one/)
   })
 
-  // Evidence for: A full disk; RS40
+  // Evidence for: A peer's disk is full; RS40
   test('a peer whose disk is full steps aside with a sentence, and with free space again comes back by itself with all it acknowledged', {
     skip: cannotMount
   }, async () => {
@@ -222,7 +222,7 @@ describe('mistakes', () => {
     }
   })
 
-  // Evidence for: A full disk
+  // Evidence for: A peer's disk is full
   test('a peer that waits for free space stops on a signal, and one that is started on a full disk waits as well', {
     skip: cannotMount
   }, async () => {

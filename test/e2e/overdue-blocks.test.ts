@@ -143,7 +143,6 @@ test('a read gets its blocks from a member whose Bitswap sends nothing, also whi
   assert.deepEqual(await reading, expected)
 })
 
-// Evidence for: Holders
 test('big blocks in both versions arrive while the Kubo of a third member is frozen', async () => {
   const root = await putNode([await put(randomBytes(5e6)), await put(encode({ Data: randomBytes(5e6), Links: [] }), 'format=v0')])
   mute.freeze()

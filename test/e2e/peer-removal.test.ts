@@ -46,7 +46,6 @@ async function untilReportedMissing(cid: Cid): Promise<void> {
   }
 }
 
-// Evidence for: Remove a peer
 test('a dead peer is removed although nobody has one of its pins; started again it touches no pin', async () => {
   const [{ client }, id] = [world.peer(0), await world.idOf(2)]
   const nobodyHas = testCid('nobody has it')
@@ -70,7 +69,7 @@ test('a dead peer is removed although nobody has one of its pins; started again 
   assert.deepEqual([await hasPin(2, lacking), await hasPin(2, unpinned)], [false, true], 'as it was')
 })
 
-// Evidence for: Remove a peer
+// Evidence for: Removing a peer loses no pin
 test('a peer with the only copies hands them on before it is removed', async () => {
   await remove(await world.idOf(1))
 

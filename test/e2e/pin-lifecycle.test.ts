@@ -14,7 +14,6 @@ const firstSeed = testSeed()
 const steps = givenSeed === undefined ? 40 : 100
 
 for (let seed = firstSeed; seed < firstSeed + runsFactor; seed++) {
-  // Evidence for: Pin
   test(`${steps} random calls, seed ${seed}: pins, blocks and the pins that people made are what the tables say`, {
     timeout: 300_000
   }, async () => {

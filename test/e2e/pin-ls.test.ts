@@ -49,7 +49,6 @@ async function upload(text: string): Promise<Cid> {
   return parseCid(linesOf(await atProxy('add?progress=false', { body: formOf(text) }))[0]?.Hash ?? '')
 }
 
-// Evidence for: IPFS proxy, `pin/ls`
 test('in a random graph, exactly the blocks below pins of the cluster and manual pins are called pinned', async () => {
   const random = new Random(testSeed())
   const below = new Map<Cid, ReadonlySet<Cid>>()

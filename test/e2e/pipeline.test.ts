@@ -218,7 +218,7 @@ test('a file that is pinned already goes to no other member, whether a holder ta
   await assertWhole(cid, [0])
 })
 
-// Evidence for: One sick member
+// Evidence for: A member is sick
 test('a holder that is killed in mid-upload fails neither the call nor the other copies', async () => {
   const begun = await beginCopied(proxy('add'))
   await world.kill(1)

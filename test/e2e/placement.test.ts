@@ -68,7 +68,6 @@ describe('three daemons', () => {
   })
 })
 
-// Evidence for: Remove a peer
 test('a peer that is being removed gets no new pins, through whichever peer they come', async () => {
   const cluster = await testCluster({ peers: 3 })
   const { id: third } = await cluster.member(2).peer.id()

@@ -107,7 +107,6 @@ test('within a private swarm, blocks and relayed uploads pass', async () => {
   await runSource()
 })
 
-// Evidence for: A Kubo outside the private swarm
 test('a Kubo that comes back under its id without its key gets no copy, restore or upload, health names it, and a backup still reads', async () => {
   await other.kill()
   await other.empty()
@@ -129,7 +128,6 @@ test('a Kubo that comes back under its id without its key gets no copy, restore 
   await runSource()
 })
 
-// Evidence for: A Kubo outside the private swarm
 test('a Kubo with another key gets nothing either', async () => {
   await restart(other, 'b')
   await fetchAgain()

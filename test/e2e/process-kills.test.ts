@@ -22,7 +22,7 @@ after(() => cluster[Symbol.asyncDispose]())
 const killKubo = async (number: number) =>
   process.kill(Number(await readFile(join(cluster.peer(number).kuboDir, 'pid'), 'utf8')), 'SIGKILL')
 
-// Evidence for: Pin; kill -9 of all; RS10; An acknowledged pin is not forgotten
+// Evidence for: An acknowledged pin is not forgotten; RS10
 test('all three are killed at once under load: every acknowledged pin survives', async () => {
   await using client = cluster.client(1)
   const pids = await Promise.all([0, 1, 2].map(number => cluster.pidOf(number)))
@@ -58,7 +58,7 @@ test('all three are killed at once under load: every acknowledged pin survives',
   }
 })
 
-// Evidence for: Kubo is gone, frozen or starts again; RS11
+// Evidence for: RS11
 test('a Kubo that dies: pins are accepted and wait, status says why, pass-through answers 502', async () => {
   await using client = cluster.client(1)
   const cid = parseCid('bafkqablimvwgy3y')

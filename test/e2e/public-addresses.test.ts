@@ -14,7 +14,6 @@ import { until } from '../support/until.ts'
 
 const net = '203.0.113'
 
-// Evidence for: Kubos lose each other
 test('copies arrive over the internet without a DHT, also after a lost connection, a restart of a Kubo and a change of its address', {
   skip: whyNoMachines() ?? false,
   timeout: 180_000

@@ -36,7 +36,6 @@ test('publishing a name again keeps the options that are left out', async t => {
   assert.deepEqual([await hasCustomers(), await hasCustomers('--customers'), await hasCustomers('--names')], [false, true, true])
 })
 
-// Evidence for: Published pinsets
 test('a published list follows the pins, also after the peer that made it is lost', { timeout: 120_000 }, async () => {
   const cids = await world.content(6)
   const { client } = world.peer(0)

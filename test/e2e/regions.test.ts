@@ -44,7 +44,6 @@ async function uploadSome(world: KuboWorld, count: number) {
   return files
 }
 
-// Evidence for: Places of copies; Fault tolerance
 test('after an outage the off-site member has every file and has fetched only the new ones, so the office can burn down', {
   timeout: 300_000
 }, async () => {
@@ -85,7 +84,6 @@ test('after an outage the off-site member has every file and has fetched only th
   }
 })
 
-// Evidence for: Pinning again
 test('uploads and pins of known files succeed while their holder reboots, and copy nothing', { timeout: 300_000 }, async () => {
   await using world = await open({})
   const { client, proxy } = world.peer(0)

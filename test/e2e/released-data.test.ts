@@ -120,7 +120,6 @@ class World implements AsyncDisposable {
 // Both mostly wait, for an expiry and a notification.
 describe('a full-stop upgrade', { concurrency: true }, () => {
   for (const engine of ['raft', 'etcd'] as const) {
-    // Evidence for: Upgrade
     test(`${engine}: the pins of 0.2.0 keep their owners, and its removals can be undone after the upgrade`, {
       skip: reason || (engine === 'etcd' && withoutEtcd),
       timeout: 240_000

@@ -35,7 +35,6 @@ for (const [consensus, version] of [
   ['etcd', '0.8.0']
 ] as const) {
   const skip = reason || (consensus === 'etcd' && withoutEtcd)
-  // Evidence for: Upgrade
   test(`${consensus}: a folder and a backup of ${version} open whole`, { skip, timeout: 240_000 }, async () => {
     const oldProgram = await releasedProgram(releases[version])
     await using cluster = await LocalCluster.start({ peers: 1, program: oldProgram, consensus })

@@ -46,7 +46,7 @@ async function twoVotersAt({ client }: Daemon): Promise<void> {
   await until('two voters', () => isWhole().catch(() => false), timeoutMs)
 }
 
-// Evidence for: Upgrade
+// Evidence for: An upgrade needs no downtime
 test('a newcomer of 0.7.0 is refused and gets no vote, so the cluster goes on; with 0.8.0 it is taken', { skip }, async () => {
   await using daemons = await Daemons.open({ peers: 2 })
   const current = await daemons.start(0, variables)

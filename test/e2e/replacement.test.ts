@@ -46,7 +46,6 @@ async function pinOnlyAt(world: KuboWorld, number: number): Promise<Cid> {
   return cid
 }
 
-// Evidence for: A peer with an empty folder
 for (const engine of ['raft', 'etcd'])
   test(`machines get new disks in turn, and each takes the place and the pins of its former self (${engine})`, {
     timeout: 300_000,
@@ -84,7 +83,6 @@ for (const engine of ['raft', 'etcd'])
     assert.equal(peers.find(({ name }) => name === 'peer-2')?.duty, 'cordoned')
   })
 
-// Evidence for: A peer with an empty folder
 test('a former self stays, without a vote, for as long as it may have a last copy', { timeout: 300_000 }, async () => {
   await using world = await KuboWorld.open({ peers: 3, variables: factors })
   const { client } = world.peer(0)
@@ -126,7 +124,6 @@ test('a member that answers is not replaced by a peer with its name and address,
   assert.equal((await client.overview()).peers.length, 4)
 })
 
-// Evidence for: A folder that returns
 for (const engine of ['raft', 'etcd'])
   test(`all peers start in turn without their folders, and then with them again (${engine})`, {
     timeout: 400_000,
@@ -165,7 +162,7 @@ for (const engine of ['raft', 'etcd'])
     await until('every peer makes copies again', async () => (await world.holders(later)).length === 3, 60_000)
   })
 
-// Evidence for: Readiness
+// Evidence for: A disk is lost
 test('a peer whose Kubo returns with its pins but without blocks is ready once it has them', { timeout: 300_000 }, async () => {
   await using world = await KuboWorld.open({ peers: 3 })
   const cids = await world.content(30)

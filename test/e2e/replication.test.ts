@@ -29,7 +29,6 @@ describe('a cluster of three', () => {
   })
 
   for (const number of [0, 1, 2]) {
-    // Evidence for: IPFS proxy, `pin/rm`
     test(`ipfs add, pin ls and pin rm through proxy ${number} reach every Kubo`, { skip }, async () => {
       const file = join(cluster.dir, `file-${number}`)
       await writeFile(file, `content of proxy ${number}`)
@@ -41,7 +40,6 @@ describe('a cluster of three', () => {
     })
   }
 
-  // Evidence for: IPFS proxy, `pin/add`
   test('ipfs pin add of a CIDv0, a CIDv1 and a path through a peer that does not lead reaches every Kubo', { skip }, async () => {
     const number = ((await cluster.leader()) + 1) % 3
     const kubo = create({ url: cluster.peer(number).kubo })

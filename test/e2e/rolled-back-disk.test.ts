@@ -29,7 +29,7 @@ async function rollBack(number: number): Promise<() => Promise<boolean>> {
   return async () => (await world.placements(number).catch(() => [])).some(line => line.startsWith(cid))
 }
 
-// Evidence for: An older disk image
+// Evidence for: A disk image is restored
 test('a follower and a leader catch up from an older disk, and then carry the cluster without a third peer', async () => {
   const leader = await world.leader()
   const [follower, third] = [(leader + 1) % 3, (leader + 2) % 3]

@@ -191,7 +191,7 @@ async function reset(min: number, max: number): Promise<void> {
   for (const kubo of world.kubos) await kubo.call('repo/gc?silent=true')
 }
 
-// Evidence for: One sick member
+// Evidence for: A member is sick
 for (const { name, min, max, sample } of replications)
   test(`with ${name}, no call through a healthy member fails, and afterwards every pin has exactly its copies`, {
     timeout: isLongRun ? 900_000 : 300_000

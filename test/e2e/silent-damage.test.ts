@@ -55,7 +55,7 @@ const reads: readonly (readonly [title: string, peer: number, bad: keyof Folder,
   ['a download that is cut off', 1, 'leaf', ({ root }) => gateway(1, `${root}/a%20b`)]
 ]
 
-// Evidence for: A corrupt or missing block in Kubo; Damage is repaired
+// Evidence for: A block is corrupt; Damage is repaired
 for (const [title, number, bad, request] of reads)
   test(`a bad block is replaced after ${title}`, async ({ signal }) => {
     const folder = await upload(number)
@@ -67,7 +67,7 @@ for (const [title, number, bad, request] of reads)
     await untilIntact(number, folder[bad])
   })
 
-// Evidence for: A corrupt or missing block in Kubo
+// Evidence for: A block is corrupt
 test('a block that was emptied while Kubo restarted is replaced, also if the peer has missed the outage', async () => {
   const { leaf } = await upload(1)
   peer(1).process.signal('SIGSTOP')

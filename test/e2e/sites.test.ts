@@ -99,7 +99,7 @@ describe('a site under a name', { skip: program === undefined && 'no Chromium is
     await page.close()
   })
 
-  // Evidence for: Deploy
+  // Evidence for: A deploy is atomic
   test(`reloads throughout ${steps} deploys and rollbacks, while the leader is killed, have no error and no mixed page`, async () => {
     const leader = await cluster.leader()
     const others = [0, 1, 2].filter(number => number !== leader)

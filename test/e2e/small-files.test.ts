@@ -34,7 +34,6 @@ function add(url: string, { count, bytes, query = 'pin=false' }: { count: number
   return fetch(`${url}/api/v0/add?progress=false&${query}`, { method: 'POST', body }).then(answer => answer.text())
 }
 
-// Evidence for: Space
 test('files of 400 bytes, 8 KiB and 1 MiB fill a disk as status says, and health warns', { timeout: 600_000 }, async context => {
   await using opened = await open(context)
   if (opened === undefined) return
@@ -85,7 +84,6 @@ test('files of 400 bytes, 8 KiB and 1 MiB fill a disk as status says, and health
   }
 })
 
-// Evidence for: Collect garbage
 test('without a free inode uploads are refused, and a collection keeps an upload without a pin', { timeout: 600_000 }, async context => {
   await using opened = await open(context, { CLUSTER_FLOTILLA_AUTOGC: 'true' })
   if (opened === undefined) return

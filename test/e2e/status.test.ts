@@ -61,7 +61,6 @@ describe('status', () => {
     return cid
   }
 
-  // Evidence for: Status
   test('a pin that was removed in Kubo is not pinned, and comes back by itself', async () => {
     const [seen, unseen] = [await pinned(), await pinned()]
     for (const cid of [seen, unseen]) assert.equal((await kubo.call(`pin/rm?arg=${cid}`)).status, 200)
@@ -71,7 +70,6 @@ describe('status', () => {
     await isPinned(seen)
   })
 
-  // Evidence for: Status
   test('a copy in a frozen Kubo is not pinned, in a status and soon in lists, until Kubo goes on', async () => {
     const cid = await pinned()
     kubo.freeze()
@@ -89,7 +87,7 @@ describe('status', () => {
     await isPinned(cid)
   })
 
-  // Evidence for: Status; Damage is repaired
+  // Evidence for: A disk is lost; Damage is repaired
   test('a Kubo that comes back with an empty repository has no pinned copies, and gets them again', async () => {
     const cid = await pinned()
     await kubo.kill()
@@ -101,7 +99,6 @@ describe('status', () => {
     await isPinned(cid)
   })
 
-  // Evidence for: Status
   test('a pin whose content nobody has stays failed, with the reason, while it is tried again', async () => {
     const cid = parseCid('bafkreigh2akiscaildcqabsyg3dfr6chu3fgpregiymsck7e7aqa4s52zy')
     const { code, said } = await flotilla('pin', 'add', '--wait', cid)

@@ -21,7 +21,7 @@ describe('processes that get SIGTERM', () => {
   })
   after(() => world[Symbol.asyncDispose]())
 
-  // Evidence for: Stop; RS9
+  // Evidence for: RS9
   test('the leader gets SIGTERM while a client pins through another peer: it hands over, one election, no error, nothing lost', async () => {
     const leader = await world.leader()
     const [through = 0, other = 0] = [0, 1, 2].filter(number => number !== leader)
@@ -56,7 +56,6 @@ describe('processes that get SIGTERM', () => {
     })
   })
 
-  // Evidence for: Remove a peer
   test('the leader is removed: its pins go to others, the cluster goes on, and it stands by', async () => {
     await settled(world.peers)
     const leader = await world.leader()

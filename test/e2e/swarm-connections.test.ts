@@ -21,7 +21,6 @@ async function add(kubo: TestKubo): Promise<Cid> {
   return parseCid((JSON.parse(text) as { Hash: string }).Hash)
 }
 
-// Evidence for: Kubos lose each other
 test('all copies arrive, and Kubos that lost each other are connected again', async () => {
   await using stack = new AsyncDisposableStack()
   const kubos = [stack.use(await TestKubo.start()), stack.use(await TestKubo.start())] as const

@@ -110,7 +110,6 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     )
   })
 
-  // Evidence for: Takedown
   test('the pins go to the trash without a hold, and a manual pin, MFS and a stopped Kubo are reported', async () => {
     await world.kubo(2).stop()
     await operator().deny(cids.file, { reason: 'complaint 7' })
@@ -129,7 +128,6 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
     assert.ok(await isWhole(world.kubo(1), cids.folder), 'what MFS has is whole')
   })
 
-  // Evidence for: Takedown
   test('both versions of the CID, and paths in its pins, get 410 on every peer, without the reason', async () => {
     // A gateway reads its local state, and the state "unknown" does not show that peer 2 has applied the takedown.
     await settled(world.daemons, { ignoresKubos: true })
@@ -141,7 +139,6 @@ describe('a takedown on three Kubos, with flotilla.unpin_delay', () => {
       }
   })
 
-  // Evidence for: Takedown
   test('the blocks go from a Kubo that was down, and once nothing keeps them; shared chunks stay', async () => {
     await world.kubo(2).run()
     await untilProblem(operator(), 'denied-content-kept')

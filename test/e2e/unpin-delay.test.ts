@@ -87,7 +87,6 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
       waitMs
     )
 
-  // Evidence for: Held content
   test('with a delay, one command brings back every byte, name and owner, also on a peer that was down', async () => {
     const [asked, holders] = [await requests(), await eachOf(cids, cid => world.holders(cid))]
     const [large] = cids as [Cid]
@@ -130,7 +129,6 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
     assert.equal((await operator().overview()).held, undefined)
   })
 
-  // Evidence for: Held content
   test('after "trash empty" a garbage collection frees the space', async () => {
     const half = cids.slice(0, count / 2)
     await unpin(half)
@@ -143,7 +141,6 @@ describe(`${count} pins of a token, on Kubos that collect garbage by themselves`
     for (const kubo of world.kubos) assert.deepEqual(new Set(await eachOf(half, cid => digestIn(kubo, cid))), new Set(['missing']))
   })
 
-  // Evidence for: Restore
   test('without a delay, the same command lists what is gone, and the cluster reports these pins as lost', async () => {
     const [collected, spared] = [cids.slice(count / 2, -1), cids.slice(-1)]
     await world.kill(0)

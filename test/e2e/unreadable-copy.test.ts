@@ -15,7 +15,7 @@ import { until } from '../support/until.ts'
 
 // Covers: cluster/tracker, cluster/repair
 
-// Evidence for: Copies that are lost with a peer; A moved copy is verified first
+// Evidence for: A moved copy is verified first
 test('a copy that Kubo cannot read does not replace a good one, health names it, and its advice repairs it', async () => {
   await using world = await KuboWorld.open({ peers: 2 })
   const { client } = world.peer(0)

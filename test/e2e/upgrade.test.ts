@@ -24,7 +24,7 @@ const reason = (await isKnown(released)) ? false : `the released commit ${releas
 
 for (const engine of ['raft', 'etcd'] as const) {
   const options = { timeout: 300_000, skip: reason || (engine === 'etcd' && withoutEtcd) }
-  // Evidence for: Upgrade
+  // Evidence for: An upgrade needs no downtime
   test(`${engine}: peer by peer, under load: all goes on, nothing is lost, and every copy is there`, options, () => upgrade(engine))
 }
 

@@ -80,7 +80,7 @@ const withoutSecondMember = [
 ] as const
 type States = (typeof withSecondMember | typeof withoutSecondMember)[number]
 
-// Evidence for: Upload; An upload survives the loss of any one machine
+// Evidence for: An upload survives the loss of any one machine
 test('an upload that succeeds survives the loss of a machine, and one without a second member fails with the cause', {
   timeout: 3_600_000
 }, async context => {

@@ -88,7 +88,6 @@ async function cidOfIpfsAdd(name: string, ...options: string[]): Promise<string>
   return (await promisify(execFile)(await kuboProgram(), words, { env: { IPFS_PATH: world.kubo(0).folder } })).stdout.trim()
 }
 
-// Evidence for: Upload
 test('a new version sends what has changed, also to a peer without the old one, and has the CID of ipfs add and two copies', async () => {
   for (const options of [[], ['--cid-version=0']]) {
     const name = `archive${options.length}`
@@ -130,7 +129,6 @@ test('the same command continues an interrupted upload', async () => {
   assert.ok(out.endsWith(`${await cidOfIpfsAdd('resumed')}  resumed\n`))
 })
 
-// Evidence for: Upload
 test('if a collection takes blocks that the upload has left out, all files are sent', async () => {
   await interruptUpload('collected')
   const onChunk = async (chunk: Buffer): Promise<void> => {

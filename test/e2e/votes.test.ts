@@ -44,7 +44,7 @@ function startLoad(world: DaemonWorld) {
   return { acknowledged, stop, [Symbol.asyncDispose]: stop }
 }
 
-// Evidence for: Failures one after another
+// Evidence for: Peers fail one after another
 test('seven members lose five, one at a time, and all return: no pin is lost, and all vote again', { timeout: 400_000 }, async () => {
   await using world = await DaemonWorld.open({ kubos: kubosOf(7), variables })
   await using load = startLoad(world)

@@ -15,7 +15,7 @@ const { sicknesses } = await import('./sick-members.ts')
 const { corruptions } = await import('./corruption.ts')
 const { diskLosses } = await import('./replacements.ts')
 
-// Evidence for: Unpin; Held content; Restore; Status; Collect garbage; Copies that are lost with a peer; Copies that keep failing
+// Evidence for: An unpin removes only your own request; Garbage collection keeps pinned content; A peer stays down
 test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every kind of call and fault`, async () => {
   const happened = new Set<string>()
   for (let seed = 1; seed <= cleanSeeds; seed++) {
@@ -50,7 +50,6 @@ test(`every invariant of copies holds in ${cleanSeeds} seeds, which have every k
   )
 })
 
-// Evidence for: Places of copies; Fault tolerance
 test('copies stay in their regions and on their chosen peers, through outages of whole regions', async () => {
   const happened = new Set<string>()
   for (let seed = 1; seed <= 8; seed++) {
@@ -68,7 +67,6 @@ test('copies stay in their regions and on their chosen peers, through outages of
   assert.deepEqual(new Set(expected).difference(happened), new Set())
 })
 
-// Evidence for: Readiness; A folder that returns
 test('machines get other disks as fast as readiness allows, old folders return, and no content is lost', async () => {
   const happened = new Set<string>()
   for (let seed = 1; seed <= 6; seed++) {
@@ -106,14 +104,12 @@ if (givenSeed !== undefined)
     test(`the simulation finds a peer that ${name.replaceAll('-', ' ')}`, t =>
       requireFound(name, { loadWorld, seedsMax, profile: profileOf(name) }, t))
 
-// Evidence for: Space
 test('small disks take more than their capacity through outages, and no content is lost', async () => {
   const { failure, counts } = await correct.simulate(1, { profile: 'space' })
   assert.equal(failure, null, `npm run sim:copies -- --profile space --seed 1: ${failure?.invariant}, ${failure?.message}`)
   assert.ok(counts['collections on small disks'] && counts['outages with a repair'], JSON.stringify(counts))
 })
 
-// Evidence for: Balance
 test('automatic balances even out unequal disks through outages, and end', async () => {
   const happened = new Set<string>()
   for (const seed of [1, 3, 8]) {
@@ -125,7 +121,7 @@ test('automatic balances even out unequal disks through outages, and end', async
   assert.deepEqual(new Set(expected).difference(happened), new Set())
 })
 
-// Evidence for: Collect garbage
+// Evidence for: Garbage collection keeps pinned content
 test('members that collect all the time keep what new versions, uploads and restores count on, and free the rest', async () => {
   const happened = new Set<string>()
   for (const seed of [2, 11, 15, 77]) {

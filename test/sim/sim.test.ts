@@ -14,7 +14,7 @@ import { type Outcome, simulate } from './world.ts'
 const seeds = Number(process.env.FLOTILLA_SIM_SEEDS ?? 200)
 const first = Number(process.env.FLOTILLA_SIM_FIRST ?? 1)
 
-// Evidence for: Power cut of all; A one-way or partial partition; A frozen process; A failing disk; RS7; RS32; RS63; An acknowledged pin is not forgotten
+// Evidence for: All machines lose power; The network splits; A peer's disk fails; RS7; RS32; RS63; An acknowledged pin is not forgotten
 test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heals`, async t => {
   const outcomes: Outcome[] = []
   for (let seed = first; seed < first + seeds; seed++) outcomes.push(await simulate(seed))
@@ -56,7 +56,7 @@ test(`nothing goes wrong in ${seeds} seeds from ${first} on, and everything heal
   )
 })
 
-// Evidence for: Failures one after another
+// Evidence for: Peers fail one after another
 test('votes are taken and given back during faults, and a connected majority elects a leader', async () => {
   const seen = new Set<string>()
   for (let seed = first; seed < first + 60; seed++) {
@@ -108,7 +108,7 @@ test('every planted bug has a name of its own', () => {
 
 // The rarest bugs show in about one of 300 seeds.
 if (givenSeed !== undefined)
-  // Evidence for: Pin
+  // Evidence for: An acknowledged pin is not forgotten
   for (const { name, profile } of mutations)
     test(`the simulation finds a cluster that ${name.replaceAll('-', ' ')}`, t => requireFound(name, { loadWorld, seedsMax, profile }, t))
 

@@ -172,6 +172,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.equal(pin.cid, cid)
     })
 
+    // Evidence for: A pin or unpin can be repeated
     test('pinning again replaces the options', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()
@@ -181,7 +182,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.deepEqual({ name, metadata }, { name: 'second', metadata: {} })
     })
 
-    // Evidence for: Unpin
+    // Evidence for: A pin or unpin can be repeated
     test('unpinning gives back the pin; a second time it is not pinned', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()
@@ -191,7 +192,6 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       await assert.rejects(subject.api.allocation(cid), error => isFault(error, 'not_pinned'))
     })
 
-    // Evidence for: Unpin
     test('a pin that was renewed meanwhile is not unpinned for the one before', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()
@@ -296,7 +296,7 @@ export function clusterApiSuite(name: string, open: () => Promise<Subject>, { sk
       assert.deepEqual(shown.toSorted(order), expected.toSorted(order))
     })
 
-    // Evidence for: Get and list
+    // Evidence for: A peer lists every change that it has acknowledged
     test('a linearizable read has what was agreed before it', async () => {
       await using subject = await open()
       const cid = await subject.nextCid()

@@ -150,6 +150,7 @@ export function consensusSuite(name: string, open: () => Promise<SuiteCluster>, 
       await assert.rejects(consensus.removeMember(id), error => isFault(error, 'refused'))
     })
 
+    // Evidence for: The network splits
     test('a peer that is cut off says so, answers no change as done, and has its pins', async () => {
       await using cluster = await open()
       const peer = cluster.get(2)

@@ -9,7 +9,7 @@ import { changeOverview } from '../../support/overrides.ts'
 import { openTestServer } from '../../support/rest.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 
-// Evidence for: Status
+// Evidence for: `status` counts before it reassures
 test('a token with a prefix is told the state of its own pins, and is reassured only by a count that covers them', async t => {
   const cluster = await testCluster({ peers: 3 })
   changeOverview(cluster, {}, [{}, {}, { role: 'unreachable', silentMs: 12_000 }])

@@ -31,7 +31,6 @@ async function open() {
   return { cluster, run, says }
 }
 
-// Evidence for: Fault tolerance
 test('status says what can fail by the copies that exist, leaves out dead pins, and lists the weakest', async () => {
   const { cluster, run, says } = await open()
   cluster.hold(testCid(9))
@@ -52,7 +51,6 @@ test('status says what can fail by the copies that exist, leaves out dead pins, 
   assert.equal(JSON.parse((await run('status', '--weakest', '--json')).out).cid, testCid(4))
 })
 
-// Evidence for: Fault tolerance
 test('peers plan --stop names the pins that would be unreadable, counts the voters, and ignores dead pins', async () => {
   const { cluster, run } = await open()
   cluster.hold(testCid(9))
@@ -73,7 +71,6 @@ test('peers plan --stop names the pins that would be unreadable, counts the vote
   assert.match(await plan(), /^[12] .*--stop/)
 })
 
-// Evidence for: Places of copies
 test('only complete pins that nobody has placed are spread, as the plan says, and none while repinning is disabled', async () => {
   const { cluster } = await open()
   const notes = (text: string) => until(text, async () => (await cluster.overview()).notes?.some(note => note.includes(text)))

@@ -62,7 +62,6 @@ function load(hosts: readonly TestHost[]) {
   }
 }
 
-// Evidence for: Replacing the secret
 test('the secret is replaced while pins are added and peers restart, and then the old one opens nothing', {
   timeout: 120_000
 }, async () => {
@@ -108,7 +107,6 @@ test('the secret is replaced while pins are added and peers restart, and then th
   await settled([a, b, c, d], { ignoresKubos: true })
 })
 
-// Evidence for: Replacing the secret
 test('a peer that is killed in the middle delays it, and loses nothing', { timeout: 120_000 }, async () => {
   await using world = await TestHosts.open('a', 'b', 'c')
   const [a, b, c] = await found(world)

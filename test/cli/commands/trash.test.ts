@@ -114,7 +114,7 @@ test('pin rm does not call a CID unpinned that other requests keep', async () =>
   )
 })
 
-// Evidence for: Unpin
+// Evidence for: An unpin removes only your own request
 test('pin rm leaves the requests of others and says so, and only an administrator removes them all', async () => {
   await using subject = await open()
   const { run, names, cluster, url } = subject

@@ -18,7 +18,7 @@ function limitFiles(pid: number, bytes: number | 'unlimited'): void {
   execFileSync('prlimit', ['--pid', String(pid), `--fsize=${bytes}:`])
 }
 
-// Evidence for: A full disk
+// Evidence for: A peer's disk is full
 test('a peer whose files may not grow steps aside, says why, and comes back with all it acknowledged once they may', {
   skip: process.platform === 'linux' ? false : 'limits of a running process need Linux'
 }, async () => {

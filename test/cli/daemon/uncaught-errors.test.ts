@@ -15,7 +15,6 @@ function withTrouble(code: string): readonly [string, ...string[]] {
   return [process.execPath, `--import=data:text/javascript,${encodeURIComponent(module)}`, bin, 'daemon']
 }
 
-// Evidence for: An uncaught error
 test('a connection that breaks while nobody waits for it ends no peer, and health names it', async () => {
   await using kubo = await FakeKubo.start()
   const command = withTrouble(`Promise.reject(Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' }))`)
@@ -30,7 +29,6 @@ test('a connection that breaks while nobody waits for it ends no peer, and healt
   assert.equal(daemon.log.split('"msg":"ready"').length - 1, 1, 'it never stopped')
 })
 
-// Evidence for: An uncaught error
 test('after a bug the peer restarts in the same process, and after too many the process ends', async () => {
   await using kubo = await FakeKubo.start()
   await using daemon = await TestDaemon.start(kubo.api, {}, { command: withTrouble('undefined.x') })

@@ -168,7 +168,6 @@ test('an export has only the fields of ipfs-cluster, so that it and every earlie
   for (const document of documentsIn(outputs['state export'] ?? '')) assert.deepEqual(Object.keys(document), Object.keys(foreign))
 })
 
-// Evidence for: Import
 test('a field of a later version is reported, and the pins are restored', async () => {
   const later = linesOf(expected.map(pin => ({ ...pin, keepers: [{ name: 'ann' }] })))
   const byCommand = await restored(async url => {

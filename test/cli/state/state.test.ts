@@ -105,7 +105,6 @@ test('through a peer: out to a file that is whole, and in again from stdin', asy
   assert.deepEqual(JSON.parse(json.out), { pins: 3, added: 0, replaced: 0, unchanged: 3, done: true })
 })
 
-// Evidence for: Export
 test('an export that is cut off leaves no file', async () => {
   await using folder = await peerFolder()
   const cluster = await testCluster()
@@ -140,7 +139,6 @@ test('an export without pins does not replace a backup', async () => {
   assert.match(err, /there are no pins to export, so .* was not replaced/)
 })
 
-// Evidence for: Import
 test('a mistake in the file is reported with its line, and how to go on', async () => {
   await using folder = await peerFolder()
   const cluster = await testCluster()

@@ -113,7 +113,7 @@ test('a message that is cut off or longer than it should be is refused', async (
   )
 })
 
-// Evidence for: A bit that flips on disk; RS42
+// Evidence for: A peer's disk fails; RS42
 test('one flipped bit in an entry is noticed', async () => {
   await fc.assert(
     fc.property(entry, fc.nat(), (one, at) => {

@@ -79,7 +79,7 @@ test('when a partition without a majority heals, the peers elect a leader withou
   assert.deepEqual(peers.fatal, [])
 })
 
-// Evidence for: A hung disk
+// Evidence for: A disk hangs
 test('a leader whose disk takes no writes gives leadership away: the others go on, and it follows when the disk is back', async () => {
   await using peers = await TestPeers.open()
   const disks = new Map<number, StallingStore>()

@@ -5,7 +5,7 @@ import { TestPeers } from '../../support/consensus.ts'
 import { hasAll, pin, three } from '../../support/consensus-pins.ts'
 import { until } from '../../support/until.ts'
 
-// Evidence for: Pin
+// Evidence for: A peer lists every change that it has acknowledged; An acknowledged pin is not forgotten
 test('a pin proposed at any peer is applied at the proposer when it is answered, and soon at all', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -54,7 +54,7 @@ test('all peers die and come back with everything that was answered', async () =
   await until('it to be ready', () => peers.get(1).consensus.status().isReady)
 })
 
-// Evidence for: Add a peer; RS19
+// Evidence for: RS19
 test('a peer joins through a follower, gets its vote, and serves reads only once it has caught up', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -69,7 +69,7 @@ test('a peer joins through a follower, gets its vote, and serves reads only once
   await pin(joined, 'through the newcomer')
 })
 
-// Evidence for: Add a peer; RS18
+// Evidence for: RS18
 test('nine peers join a cluster of one at the same time', async () => {
   await using peers = await TestPeers.open()
   await peers.start(1, peers.found(1))
@@ -107,7 +107,7 @@ test('a founder that was away while another peer joined and came to lead is take
   await until('the late founder has what it missed', () => hasAll(late, ['while 3 is away']))
 })
 
-// Evidence for: Pin or unpin without success
+// Evidence for: A pin or unpin can be repeated
 test('without a majority a proposal ends as no_leader or unknown, and is never answered as done', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

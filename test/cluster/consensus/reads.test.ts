@@ -6,7 +6,7 @@ import { hasAll, pin, three } from '../../support/consensus-pins.ts'
 import { newcomer } from '../../support/newcomer.ts'
 import { until } from '../../support/until.ts'
 
-// Evidence for: Get and list; RS46
+// Evidence for: A peer lists every change that it has acknowledged; RS46
 test('behind a read barrier every peer has what was acknowledged by another, and the log does not grow', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

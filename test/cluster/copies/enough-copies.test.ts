@@ -33,7 +33,6 @@ function outcomeOf(level: WaitLevel, [replicationMin, replicationMax]: readonly 
   return progress.done ? 'done' : isStuck && !awaitsCollection ? 'fails' : 'waits'
 }
 
-// Evidence for: Pin
 test('a wait for all never succeeds while a holder lacks its copy, and fails only once the others have theirs', () => {
   for (const factors of [
     [1, -1],
@@ -49,7 +48,7 @@ test('a wait for all never succeeds while a holder lacks its copy, and fails onl
   }
 })
 
-// Evidence for: Upload
+// Evidence for: An upload survives the loss of any one machine
 test('one copy is a success only in a cluster of one, or with a minimum of 1 while no other holder can make its copy', () => {
   for (const level of ['min', 'all'] as const) {
     assert.equal(outcomeOf(level, [-1, -1], ['pinned']), 'done')

@@ -28,7 +28,6 @@ function two() {
   return { world, peer, find }
 }
 
-// Evidence for: Status
 test('failed pins and unpins are found without asking about each pin', async () => {
   const { world, peer, find } = two()
   assert.deepEqual(await find(errors), troubles)
@@ -50,7 +49,6 @@ test('every copy on a Kubo that does not answer is found, and so is every copy o
   assert.deepEqual(await find(errors), [failed, busy, fine].map(cid => `${cid} peer-b cluster_error`).sort())
 })
 
-// Evidence for: Status
 test('thousands of failed pins are listed with their errors and times, without reading the others', async () => {
   const world = new CopiesWorld([a, b])
   const cids = Array.from({ length: 9_000 }, (_, number) => world.add(inline(`${number}`)).cid)

@@ -14,7 +14,7 @@ import { testCluster } from '../../support/test-cluster.ts'
 
 const [first, second] = [testCid(1), testCid(2)]
 
-// Evidence for: Recover
+// Evidence for: A successful check has read every block
 test('the exit code is 0 only if each holder has read each copy: not for a failed pin, a silent Kubo, or a holder that is down', async () => {
   const cluster = await testCluster({ peers: 3 })
   await using server = await openTestServer(cluster)
@@ -38,7 +38,7 @@ test('the exit code is 0 only if each holder has read each copy: not for a faile
   assert.deepEqual(await codes([first], []), [1, 1])
 })
 
-// Evidence for: Recover
+// Evidence for: A successful check has read every block
 test('a check reports progress while a holder reads, and ends only after it', async () => {
   const cluster = await testCluster({ peers: 2 })
   await cluster.pin(first)

@@ -39,7 +39,7 @@ async function requireHeldBack(world: StoredPeers) {
   }
 }
 
-// Evidence for: Readiness
+// Evidence for: A disk is lost
 test('a peer with an emptied Kubo serves calls, but is ready only with its copies; a dead pin does not count', async () => {
   await using world = await openWorld({ stopped: 2 })
   await world.start(2)

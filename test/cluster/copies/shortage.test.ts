@@ -239,7 +239,6 @@ async function listed(short: ShortageCounter, kind: ShortageKind): Promise<reado
   return all
 }
 
-// Evidence for: Status
 test('the pins that are counted are listed by any peer, without reading the others', async () => {
   await using world = new World(Array.from({ length: 300 }, (_, number) => (number % 100 === 0 ? [a] : [a, b])))
   const [damaged, fresh] = world.sorted.filter(({ allocations }) => allocations.length === 1)

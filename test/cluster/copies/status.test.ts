@@ -116,7 +116,7 @@ test('a wait ends when its caller leaves or aborts', async () => {
   await assert.rejects(waiting, /enough/)
 })
 
-// Evidence for: Get and list; RS47
+// Evidence for: RS47
 test('a peer without state answers not_ready, never an empty list', async () => {
   const three = new Three()
   three.isReady = false
@@ -163,7 +163,6 @@ test('a pin on every peer waits only for the running ones', () => {
   )
 })
 
-// Evidence for: Copies that are lost with a peer
 test('no pin is done without a copy, or with fewer than its minimum, however few holders are left', () => {
   const orphaned = agreed({ allocations: ['former member' as PeerId], replicationMin: 1 })
   const { done, pinned, wanted } = judged(orphaned, {})

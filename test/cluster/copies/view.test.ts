@@ -68,7 +68,6 @@ test('Kubo is asked for the status of one pin, but not for a list or a long poll
   }
 })
 
-// Evidence for: Status
 test('the copies of a peer that does not answer are unknown, with the reason', async () => {
   const { world, view } = two()
   const pin = world.add(cid)

@@ -111,7 +111,7 @@ test('a wait finds a pin that another peer has just acknowledged, as behind a lo
   assert.equal(barriers, 2, 'a peer that has the pin asks no other')
 })
 
-// Evidence for: One sick member
+// Evidence for: A member is sick
 test('a slow member is awaited only briefly once a majority has a pin on every peer, unless more was asked for', async () => {
   const secondsOf = async ({
     pinned = 2,

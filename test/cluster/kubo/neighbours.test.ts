@@ -98,7 +98,6 @@ test('the own Kubo is not dialled, nor is one that two members share dialled twi
   assert.equal(world.dials(), 1)
 })
 
-// Evidence for: Kubos lose each other
 test('one that cannot be reached is dialled less and less, named after a minute, and dialled at once when it is back', async () => {
   await using world = new World()
   const address = '/ip4/10.0.0.2/tcp/4001/p2p/b'

@@ -9,7 +9,7 @@ import { TrackerWorld, until } from '../../support/tracker-world.ts'
 
 const [one, two, three] = ['one', 'two', 'three'].map(inline) as [Cid, Cid, Cid]
 
-// Evidence for: Unpin
+// Evidence for: An unpin removes only your own request
 for (const areAllNamed of [false, true])
   for (const kind of ['0.37.0', 'unknown'])
     test(`a ${areAllNamed ? 'follower' : 'peer'} on a Kubo of version ${kind} removes its own pins, and leaves one that was renamed by hand`, async () => {

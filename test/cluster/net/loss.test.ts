@@ -68,7 +68,7 @@ test('a call ends with a fault as soon as its peer is killed, and the loss is re
   )
 })
 
-// Evidence for: A network partition
+// Evidence for: The network splits
 test('a silent partition is noticed on both sides, and after its heal the peers link again by themselves', async () => {
   await using a = await openNetwork()
   await using b = await openNetwork()
@@ -144,7 +144,7 @@ test('two peers that dialled each other at the same time end up with one connect
   assert.deepEqual(changes, [])
 })
 
-// Evidence for: A frozen process; RS8; RS64
+// Evidence for: A member is sick; RS8; RS64
 test('a frozen peer is noticed, takes no memory meanwhile, and is linked again when it thaws', async () => {
   await using a = await openNetwork()
   await using b = await neighbour(a)
@@ -189,7 +189,7 @@ test('among thirty members each is asked less often, and a frozen one is still n
   assert.ok(beats - since > 6 && beats - since <= 21, `after ${beats - since} beats`)
 })
 
-// Evidence for: A clock that jumps; RS8
+// Evidence for: RS8
 test('a pause of this process is not taken for silence of its peers', async () => {
   let beats = 0
   const counting: Clock = {

@@ -189,7 +189,7 @@ test('a non-member cannot send large frames', async () => {
   await assert.rejects(guest.call(a.self, 'open', Buffer.alloc(70 << 10)), error => isFault(error, 'peer_unreachable'))
 })
 
-// Evidence for: Another cluster; RS15
+// Evidence for: RS15
 test('peers of two clusters with one secret refuse each other, whichever of them calls', async () => {
   await using a = await openNetwork({ cluster: 'one' })
   await using b = await openNetwork({ cluster: 'two' })

@@ -6,7 +6,6 @@ import { addressOf, HandshakeSlots } from '../../../cluster/net/slots.ts'
 import { memberOf, openNetwork, placeOf } from '../../support/network.ts'
 import { until } from '../../support/until.ts'
 
-// Evidence for: Port 9096
 test('a member gets in beside silent connections that come again and again', async () => {
   await using member = await openNetwork()
   await using peer = await openNetwork()

@@ -28,7 +28,6 @@ async function staysOut(peers: TestPeers, number: number, bootstrap: Bootstrap, 
   await assert.rejects(peers.start(number, bootstrap), refused(said))
 }
 
-// Evidence for: Remove a peer
 test('a removed peer stays out with the secret alone, through every member and under every leader, until an invitation names it', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -69,7 +68,6 @@ test('a peer that left voluntarily comes back with the secret, unless it is remo
   await staysOut(peers, gone, peers.join(through), /was removed/)
 })
 
-// Evidence for: Add a peer
 test('of two peers that come at once with one invitation, through two members, one gets in', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -84,7 +82,6 @@ test('of two peers that come at once with one invitation, through two members, o
   assert.ok(peers.get(1).consensus.members.some(({ id }) => id === usedBy))
 })
 
-// Evidence for: Add a peer
 test('an invitation that is over, revoked or for another peer admits no peer', async () => {
   await using peers = await TestPeers.open()
   const founder = await peers.start(1, peers.found(1))
@@ -134,7 +131,6 @@ test('a newcomer whose welcome got lost asks again with the same invitation', as
   await until('it is ready', () => joined.consensus.status().isReady)
 })
 
-// Evidence for: A folder that returns
 test('a replaced member may return only in the place of its silent successor, and not after an operator has removed it', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

@@ -7,7 +7,6 @@ import { peerIds } from '../../support/peer-ids.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
-// Evidence for: A new address
 test('the others dial the new address of a peer that keeps running', async t => {
   const created = t.mock.method(MemoryIo.prototype, 'createNetwork')
   await testCluster({ peers: 2 })

@@ -14,7 +14,7 @@ import { until } from '../../support/until.ts'
 const cid = inline('departure')
 const refused = (words: RegExp) => (error: unknown) => isFault(error, 'refused') && words.test(error.message)
 
-// Evidence for: Remove a peer; RS25
+// Evidence for: Removing a peer loses no pin; RS25
 test('the only peer whose Kubo has a pin stays, whatever the records of others claim, and the refusal says how to go on', async () => {
   await using members = await Members.open()
   const [first, second, third] = members.all.map(({ id }) => id) as [PeerId, PeerId, PeerId]
@@ -60,7 +60,7 @@ test('a copy that no other peer has yet counts, also if others are to hold the p
   await members.get(1).removal.remove(third.id)
 })
 
-// Evidence for: Remove a peer
+// Evidence for: Removing a peer loses no pin
 test('a peer that is no holder any more stays, if the holder has lost its copy without knowing it', async () => {
   await using members = await Members.open()
   const [first, , third] = members.all
@@ -101,7 +101,6 @@ test('a peer goes when others have as many copies as the pin asks for, and by fo
   assert.equal(first.peer.consensus.members.length, 2)
 })
 
-// Evidence for: Remove a peer
 test('a pin that a peer is given in the moment in which it is removed belongs to a member soon', async () => {
   await using members = await Members.open()
   const third = members.get(3)
@@ -197,7 +196,7 @@ test('a peer is marked, and kept out, before it is removed; a non-member is kept
   assert.deepEqual(done, ['marked', 'removed a', 'unmarked', 'left'], 'a peer that leaves voluntarily may come back')
 })
 
-// Evidence for: Remove a peer
+// Evidence for: Removing a peer loses no pin
 test('without a majority among those who are left it takes force, unless it is the peer that is missing', async () => {
   const { removal, done } = voters({ connected: ['c'] })
   await assert.rejects(removal.remove(c), refused(/only 1 of the 2 voters that would be left can be reached, 2 are needed.*--force c/))
@@ -209,7 +208,6 @@ test('without a majority among those who are left it takes force, unless it is t
   )
 })
 
-// Evidence for: Remove a peer
 test('the last peer with a vote stays, also by force', async () => {
   const { removal } = voters({ connected: [], all: ['a'] })
   await assert.rejects(removal.remove(a, { force: true }), refused(/last peer with a vote/))

@@ -177,7 +177,6 @@ test('the old one may stay valid for a while, and a peer that joins with it mean
   assert.deepEqual(knownTo(world), [news, news, news])
 })
 
-// Evidence for: Replacing the secret
 test('with concurrent rotations and late, lost or abandoned calls, any two peers share a secret, and the next rotation succeeds', async () => {
   await fc.assert(
     fc.property(

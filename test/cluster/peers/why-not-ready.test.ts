@@ -30,7 +30,6 @@ function why(
   return whyNotReady(whole, { self: a, outage: () => reach.outage(), isSuperseded: false, appliedBy: () => 4_000, removedMs })
 }
 
-// Evidence for: Get and list
 test('a peer that cannot serve says why, how far it is, and what helps', () => {
   assert.match(why({}), /catching up.*: 5 of 4000 changes applied so far$/)
   assert.match(why({ receivedBytes: 3e6 }), /3\.0 MB received so far$/)

@@ -87,7 +87,6 @@ test('a pin stays marked as placed by hand if a file without the mark replaces i
   assert.deepEqual([pin?.name, pin && isPlacedByHand(pin)], ['other', true])
 })
 
-// Evidence for: Import
 test('a repeated import resumes where it was cut off, and does not touch existing pins', async () => {
   await using peers = await three()
   const peer = peers.get(1)
@@ -116,7 +115,6 @@ test('a dry run reports what an import would do, and proposes nothing', async ()
   assert.deepEqual(await imported(transferOf(peer), given), outcome)
 })
 
-// Evidence for: Import
 test('the leader may die in between: nothing is lost, nothing comes twice', async () => {
   await using peers = await three()
   const leader = peers.leader() ?? 0

@@ -6,7 +6,6 @@ import { MemoryRpc } from '../../support/memory-rpc.ts'
 import { testCluster } from '../../support/test-cluster.ts'
 import { until } from '../../support/until.ts'
 
-// Evidence for: Upload
 test('the pin of an abandoned upload cannot be agreed after its copy was removed', async t => {
   const cluster = await testCluster({ peers: 2 })
   const { peer, kubo } = cluster.member(1)

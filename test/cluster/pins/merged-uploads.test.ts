@@ -60,7 +60,6 @@ for (const engine of ['raft', 'etcd'] as const) {
     })
     after(() => peers[Symbol.asyncDispose]())
 
-    // Evidence for: Upload
     test('600 clients with their own names all succeed, with a few proposals for each member', async () => {
       const cid = testCid('names')
       for (const { proposals } of members) proposals.resetCalls()

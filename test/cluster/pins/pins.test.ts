@@ -168,7 +168,7 @@ test('an upload goes to the peers that its client prefers, and to the one that h
   assert.deepEqual([await place(1), [...(await place(2))].sort()], [['peer-3'], ['peer-1', 'peer-3']])
 })
 
-// Evidence for: Pin; RS48
+// Evidence for: RS48
 test('after a concurrent change the pin is read and decided again', async () => {
   const agreed = new Agreed()
   await agreed.verbs.pin(cid, { name: 'first' })

@@ -19,7 +19,6 @@ function pinOn(holders: string, chosen = ''): Pin {
   return { ...examplePin, replicationMin: 2, replicationMax: 2, allocations: ids(holders), metadata: withChosenPeers({}, ids(chosen)) }
 }
 
-// Evidence for: Places of copies
 test('a pin moves only to a member that may take it and is known to be elsewhere, and only from one that may give it up', () => {
   const cordoned = { isCordoned: true }
   for (const [states, verdict] of [
@@ -81,7 +80,6 @@ test('a member without a tag does not displace an off-site holder, and a stand-i
   assert.equal(new SpreadRules(members('a1 a2 b1')).holderToRemove(pinOn('a1 a2 b1', 'true')), 'b1')
 })
 
-// Evidence for: Pinning again
 test('other factors give up no absent holder, unless the maximum is lowered', () => {
   const away = { isAlive: false, isExpectedBack: true }
   for (const [holders, b1, replicationMax, expected] of [

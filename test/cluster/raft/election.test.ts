@@ -58,7 +58,7 @@ test('a peer that comes back with a higher term is taken in again', () => {
   assert.equal(group.raft('c').status().commit, group.raft(group.leader).status().commit)
 })
 
-// Evidence for: A one-way or partial partition; RS62
+// Evidence for: The network splits; RS62
 test('peers that do not hear the leader disturb nobody who does', () => {
   const group = new Group(configuration(['p1', 'p2', 'p3', 'p4', 'p5']))
   const links = new Set(['p1p2', 'p1p3', 'p2p3', 'p2p4', 'p3p5'])
@@ -69,7 +69,7 @@ test('peers that do not hear the leader disturb nobody who does', () => {
   assert.equal(group.raft('p3').status().term, 1)
 })
 
-// Evidence for: A one-way or partial partition; RS62
+// Evidence for: The network splits; RS62
 test('a leader that reaches only one peer steps down for one that reaches all', () => {
   const group = new Group(configuration(['l', 'p', 'q', 'r', 'x']))
   group.elect('l')

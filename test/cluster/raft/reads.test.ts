@@ -80,7 +80,6 @@ test('a new leader holds reads back until it has committed an entry of its own t
   assert.deepEqual(a.released(), [{ id: 1, index: 1 }])
 })
 
-// Evidence for: A frozen process
 test('late and repeated answers of an earlier round never confirm a later read', () => {
   const a = leader()
   a.read(1)

@@ -99,7 +99,7 @@ test('an append from before what is compacted matches', () => {
   assert.deepEqual([reply.rejected, reply.index, b.status().lastIndex], [false, 5, 7])
 })
 
-// Evidence for: A hung disk; RS7
+// Evidence for: A disk hangs; RS7
 test('a leader sends what it has not written, does not count itself, and commits by the followers alone', () => {
   const a = createRaft('a', { founding: three })
   lead(a, ['b'])

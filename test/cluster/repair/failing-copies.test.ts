@@ -87,7 +87,6 @@ test('a copy that has arrived since the count stays', async () => {
   assert.deepEqual([await replace(), holder()], [undefined, b])
 })
 
-// Evidence for: Copies that keep failing
 test('a pin that fails everywhere tries three other members, and no more until the next day', async () => {
   const { world, failThrice, replace, holder } = cluster()
   const holders = [holder()]

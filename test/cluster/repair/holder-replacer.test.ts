@@ -106,7 +106,6 @@ test('members that have not failed come first', async () => {
   }
 })
 
-// Evidence for: Places of copies
 test('a stand-in goes once the chosen peer has its copy, also with disable_repinning and the mark of an earlier release', async () => {
   const peers = await testCluster({ peers: 3 })
   await peers.changeConfig({ set: { disable_repinning: 'true' } })

@@ -29,7 +29,7 @@ test('copies of a member that is gone come back on others after the delay, and i
   assert.deepEqual([await world.short(), await world.surplus(), world.violations], [0, 0, []])
 })
 
-// Evidence for: Copies that are lost with a peer
+// Evidence for: A peer stays down
 test('copies of a Kubo that is gone come back on others, also if its peer leads', async () => {
   using world = await PlacementWorld.open({ ...settings, delayMs: 2 * minute })
   await world.fill(100, { min: 2 })
@@ -57,7 +57,7 @@ test('a member that comes back half-way stops the rest', async () => {
   assert.deepEqual([await world.short(), world.violations], [0, []])
 })
 
-// Evidence for: Copies that are lost with a peer
+// Evidence for: A peer stays down
 test('a member that comes and goes every 30 s moves nothing', async () => {
   using world = await PlacementWorld.open({ ...settings, delayMs: minute })
   await world.fill(200, { min: 2 })
@@ -72,7 +72,7 @@ test('a member that comes and goes every 30 s moves nothing', async () => {
   assert.equal(world.moves, 0)
 })
 
-// Evidence for: Copies that are lost with a peer
+// Evidence for: A peer stays down
 test('a new leader goes on with the delay, also if leaders change all the time', async () => {
   using world = await PlacementWorld.open(settings)
   await world.fill(200, { min: 2 })
@@ -133,7 +133,7 @@ const firstSeed = testSeed()
 const seeds = inputCount({ gate: 2, long: 20 * runsFactor })
 // One test for each seed, because together they can exceed the time limit of a test.
 for (let seed = firstSeed; seed < firstSeed + seeds; seed++)
-  // Evidence for: Copies that are lost with a peer
+  // Evidence for: A peer stays down
   test(`after crashes, flapping, slow and full Kubos every pin has its copies, and no removal left one below its minimum (seed ${seed})`, async () => {
     assert.deepEqual(await faulty(seed), [])
   })
@@ -237,7 +237,7 @@ test('a drained peer keeps each copy until the new holder has one, also if the m
   assert.equal(drained.kubo.pins.size, 0)
 })
 
-// Evidence for: Copies that are lost with a peer
+// Evidence for: A peer stays down
 test('a pin that never had a copy moves after all others, and a last copy does not wait for it', async () => {
   using world = await PlacementWorld.open({ ...settings, fetchMs: 5_000, delayMs: minute })
   await world.fill(100, { min: 2 })

@@ -28,7 +28,6 @@ async function belongsTo(members: Members, cid: Cid, count: number): Promise<voi
   })
 }
 
-// Evidence for: Holders
 test('pins that another version allocates to non-members soon get members as holders, and other pins are not touched', async () => {
   await using members = await Members.open()
   const { peer, pins } = members.get(1)
@@ -59,7 +58,6 @@ test('shards of another cluster go to members as they are imported, and stay the
   assert.equal((await last())?.unchanged, 2)
 })
 
-// Evidence for: Holders
 test('after a recovery the pins of lost peers belong to the survivor, and to others as soon as they join', async () => {
   await using members = await Members.open()
   const { pins } = members.get(1)

@@ -20,7 +20,6 @@ async function threeMembers(pins: number) {
   return { world, first, second, away, stuck, copies, [Symbol.dispose]: () => world[Symbol.dispose]() }
 }
 
-// Evidence for: Space
 test('a repair stops before uploads do, and the member that returns gets its pins back without fetching them', async () => {
   using cluster = await threeMembers(105)
   const { world, away, stuck, copies } = cluster
@@ -45,7 +44,7 @@ test('a lost member is taken off its pins while the others have ample room', asy
   assert.deepEqual(new Set((await world.pins()).map(({ allocations }) => allocations.join())), new Set(['peer-0,peer-1']))
 })
 
-// Evidence for: Space
+// Evidence for: A peer stays down
 test('pins that fit nowhere stay, are listed, are not read again and again, and move once there is room', async t => {
   using cluster = await threeMembers(30)
   const { world, first, second, away, stuck } = cluster
@@ -67,7 +66,6 @@ test('pins that fit nowhere stay, are listed, are not read again and again, and 
   assert.deepEqual([stuck(), await world.short(), world.violations], [undefined, 0, []])
 })
 
-// Evidence for: Space
 test('a member that has the copy already needs no room for it', async () => {
   using cluster = await threeMembers(3)
   const { world, first, second, away, stuck } = cluster
@@ -83,7 +81,6 @@ test('a member that has the copy already needs no room for it', async () => {
   assert.deepEqual([pin?.allocations, stuck()], [[first.id, second.id], 1])
 })
 
-// Evidence for: Space
 test('a new version moves to a member that has the blocks which it shares, also if the old one has only just moved there', async () => {
   using cluster = await threeMembers(6)
   const { world, first, second, away, stuck } = cluster

@@ -214,7 +214,7 @@ test('a call moves the pin that it has just made, but watching an older pin move
   }
 })
 
-// Evidence for: One sick member
+// Evidence for: A member is sick
 test('a pin on every peer waits briefly for a slow or starting member, but not for an unavailable one, unless its minimum needs that', async () => {
   for (const [state, replicationMin, outcome] of [
     [{}, -1, /still waiting/],
@@ -277,7 +277,6 @@ test('a holder in maintenance keeps its copies, except a small one for which a c
   }
 })
 
-// Evidence for: Pinning again
 test('a pin that is pinned again keeps its absent holder, and gets a stand-in unless that holder had confirmed its copy', async () => {
   const counts = { queued: 0, pinning: 0, failed: 0 }
   const idle = { applied: 1, counts, recordsAgeMs: 1, kuboError: '' }

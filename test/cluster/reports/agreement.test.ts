@@ -12,7 +12,7 @@ import { until } from '../../support/until.ts'
 
 const [b, c] = ['b', 'c'] as [PeerId, PeerId]
 
-// Evidence for: A bit that flips on disk; C6
+// Evidence for: A peer's disk fails; C6
 test('peers say the same of every index, however the entries came to them; one whose state was changed past the log is found', async () => {
   await using peers = await TestPeers.open()
   await Promise.all([1, 2, 3].map(number => peers.start(number, peers.found(1, 2, 3))))

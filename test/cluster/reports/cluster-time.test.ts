@@ -22,7 +22,7 @@ function timeAt(clocks: readonly number[], states: readonly string[], timeSource
   return { clock, time: new ClusterTime(parts as unknown as ClusterTimeParts) } // numbers stand for ids
 }
 
-// Evidence for: A clock that jumps
+// Evidence for: One clock is wrong
 test('a time is reached when a majority of the voters has reached it', () => {
   assert.equal(timeOfMajority([100]), 100)
   assert.equal(timeOfMajority([100, 9_000]), 100, 'of two both are needed')
@@ -65,7 +65,7 @@ test('after a start a deadline waits for a second clock, and takes the only one 
   }
 })
 
-// Evidence for: A clock that jumps
+// Evidence for: One clock is wrong
 test('a leader with a wrong clock and one other member end no pin, hold, token or invitation early, and health names both', async () => {
   for (const offsetMs of [-40 * dayMs, 40 * dayMs]) {
     const wallMs = (number: number) => Date.now() + (number === 0 ? offsetMs : 0)

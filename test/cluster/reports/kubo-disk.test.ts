@@ -98,7 +98,6 @@ function world({ fileSystem = ext4, mountedAt = ['/ipfs'], blocks, homeBytes, ha
 
 const log = openLog({ level: 'silent', name: 'test' })
 
-// Evidence for: Space
 test('a member is nearly full from about 90 %, whatever its limit, its count, the place of its blocks and its earlier files', async () => {
   const entered = fc.record({
     blocks: fc.constantFrom('blocks', '/mnt/blocks'),

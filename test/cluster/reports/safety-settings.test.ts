@@ -56,7 +56,7 @@ function open(file = configWith(), { hasMetrics = true, version = '0.43.1' } = {
   }
 }
 
-// Evidence for: Power cut of all
+// Evidence for: All machines lose power
 test('whatever is edited or restarted, settings are lacking exactly while the running Kubo lacks one', async () => {
   const configs = fc.oneof(
     fc.constant(safe),

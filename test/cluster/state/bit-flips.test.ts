@@ -60,7 +60,7 @@ async function tryFlips(peers: StoredPeers, flips: number): Promise<void> {
   assert.ok(peers.fatal.every(({ number }) => number === 2))
 }
 
-// Evidence for: A bit that flips on disk
+// Evidence for: A peer's disk fails
 test('a flipped bit in LevelDB is detected or changes nothing, unpins nothing, and reaches no other peer', async () => {
   await using peers = await StoredPeers.open({ peers: 3 })
   await tryFlips(peers, inputCount({ gate: 60, long: 300 }))

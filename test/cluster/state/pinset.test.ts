@@ -155,7 +155,7 @@ test('the hash is that of the pins, whatever order they came in; it is known of 
   assert.deepEqual([again.count, again.hash, again.hashAt(2), again.hashAt(1)], [3, one.pinset.hash, one.pinset.hash, undefined])
 })
 
-// Evidence for: Export; RS37
+// Evidence for: RS37
 test('an export is of one moment, and says of which', async () => {
   await using world = await PinsetWorld.open()
   await world.merge(named('a', 1), named('b', 2))

@@ -51,7 +51,7 @@ async function applyAs(version: 'this' | '0.4.0', world: PinsetWorld, write: Wri
   await world.store.write(world.state.current.writes(writes), { sync: false })
 }
 
-// Evidence for: A bit that flips on disk
+// Evidence for: A peer's disk fails
 test('the sums show any row that is lost or changed: pins, indexes, the trash, tokens, names and deny rules', async () => {
   await using peers = await filledPeer()
   const rows = (await collect((await KeySpaces.open(peers.store(0))).current.everything())).flat()

@@ -35,7 +35,6 @@ async function endHolds(world: TrackerWorld): Promise<void> {
   await world.idle()
 }
 
-// Evidence for: Held content
 test('more held copies than fit into memory survive a restart and sweeps without any operation, and go when their holds end', async () => {
   const cids = many(60)
   await using world = await pinned(cids)

@@ -191,7 +191,7 @@ test('a record that is stored and not yet acknowledged is counted once', async (
   assert.equal(records.pinned, 1)
 })
 
-// Evidence for: A clock that jumps; RS8
+// Evidence for: RS8
 test('a sweep has a number that no record carries yet, also after a restart with the clock set back', async () => {
   await using opened = await openRecords()
   const { store, records } = opened

@@ -141,7 +141,6 @@ test('a pin that is released while the merge is on its way to it is not made', a
   assert.equal(world.fake.pinned.length, 10)
 })
 
-// Evidence for: Status
 test('pins lost by Kubo are noticed by the next sweep, and shown as queued meanwhile, not as pinned', async () => {
   await using world = await TrackerWorld.open({ tracker: { windowMax: 8 } })
   world.tracker.start()

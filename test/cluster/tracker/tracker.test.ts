@@ -237,7 +237,6 @@ test('a pin during which Kubo disconnects again and again fails, and the others 
   assert.equal(world.fake.lists, 2)
 })
 
-// Evidence for: Kubo is gone, frozen or starts again
 test('what Kubo lost is pinned again when it comes back', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()
@@ -300,7 +299,7 @@ test('recover finds a lost block also while the pin is being renewed', async () 
   assert.equal(world.fake.lost.size, 0)
 })
 
-// Evidence for: Unpin
+// Evidence for: An unpin removes only your own request
 test('pins made by hand stay, with their names, before, while and after the cluster wants them', async () => {
   await using world = await TrackerWorld.open()
   const [never, first, late] = ['never wanted', 'wanted already', 'wanted later'].map(inline) as [Cid, Cid, Cid]
@@ -672,7 +671,7 @@ test('stopping waits for running attempts, and may be repeated', async () => {
   assert.equal(world.fake.count('pin/add'), 4)
 })
 
-// Evidence for: An uncaught error; RS41
+// Evidence for: RS41
 test('a store that takes nothing any more fails no pin, and no promise is left to end the process', async () => {
   await using world = await TrackerWorld.open()
   world.tracker.start()

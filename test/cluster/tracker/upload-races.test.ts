@@ -152,7 +152,6 @@ async function race(seed: number): Promise<string | undefined> {
   return difference ?? (await differenceAtRest())
 }
 
-// Evidence for: Upload
 test("whatever an upload meets, also a kill at any step, Kubo's pins end as exactly the cluster's and the manual ones", async () => {
   for (let seed = 1; seed <= seeds; seed++) assert.equal(await race(seed), undefined)
 })

@@ -92,7 +92,6 @@ describe('one proxy of three', () => {
     assert.ok(!(await cluster.hasPin(0, root)))
   })
 
-  // Evidence for: IPFS proxy, `pin/add`
   test('a pin whose client leaves is taken back on every peer, and fetched nowhere', { timeout: 60_000 }, async () => {
     const { root } = await unknownFile('nobody waits')
     const leaving = new AbortController()

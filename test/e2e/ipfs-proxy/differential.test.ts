@@ -39,7 +39,6 @@ describe('nobody can tell the proxy from Kubo', () => {
     )
   })
 
-  // Evidence for: IPFS proxy, everything else
   test('status, headers, trailers, body and connection are the same', { timeout: 240_000 }, async t => {
     const used = new Set<Allowed>()
     const open: string[] = []

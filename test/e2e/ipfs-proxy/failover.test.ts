@@ -148,7 +148,6 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
       await kubo(0).stop()
     })
 
-    // Evidence for: IPFS proxy, `add`
     test('uploads get the CIDs that its own Kubo gives them', async () => {
       for (const [at, words] of uploads.entries()) {
         assert.equal(await ipfs([...words, '--pin'], { input }), cids[at], words.join(' '))

@@ -139,7 +139,6 @@ describe('a Kubo that fails', () => {
     })
   }
 
-  // Evidence for: Kubo is gone, frozen or starts again
   test('frozen: calls that have a timeout are answered while Kubo is frozen, in the shape of an error', async () => {
     const calls = [
       request(`POST /api/v0/pin/add?arg=${testCid(3)}&timeout=1s`),

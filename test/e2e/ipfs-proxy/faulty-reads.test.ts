@@ -19,7 +19,6 @@ const roundsOfPhase = 10
 const hangMs = 90_000
 const timeoutMs = 2_000
 
-// Evidence for: IPFS proxy, reads
 test(`${rounds} reads get Kubo's answer, although a holder fails`, { timeout: 600_000 * runsFactor }, async context => {
   const random = new Random(testSeed())
   await using cluster = await ReadCluster.open()

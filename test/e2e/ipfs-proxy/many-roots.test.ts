@@ -12,7 +12,6 @@ import { Sides } from './many-roots/sides.ts'
 
 const rounds = 8 * runsFactor
 
-// Evidence for: IPFS proxy, several roots
 test('calls with many roots that fail, are interrupted, repeated or overlap leave the pins of one Kubo, and pin/rm frees all blocks', {
   timeout: rounds * 150_000
 }, async () => {

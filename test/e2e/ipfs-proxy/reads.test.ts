@@ -30,7 +30,6 @@ async function addFolder(kubo: TestKubo, files: Readonly<Record<string, string |
   return parseCid(JSON.parse(text.trim().split('\n').at(-1) ?? '').Hash)
 }
 
-// Evidence for: IPFS proxy, reads
 test('reads at a member with a small disk', { timeout: 300_000 }, async context => {
   const disk = await smallDisk(context, { mebibytes: 40 })
   if (disk === undefined) return

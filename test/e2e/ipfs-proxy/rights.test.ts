@@ -11,7 +11,6 @@ import { until } from '../../support/until.ts'
 
 const shows = (token: string) => ({ headers: { Authorization: `Bearer ${token}` } })
 
-// Evidence for: Rights
 test('a protected Kubo: clients show their own secret, and the one of the peer opens nothing for others', { timeout: 90_000 }, async () => {
   await using kubo = await TestKubo.start({
     authorization: 'Bearer peer',

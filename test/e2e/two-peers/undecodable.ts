@@ -11,7 +11,6 @@ describe('undecodable blocks', () => {
     return (await fetch(`${origin}/api/v0/${call}`, { method: 'POST', ...(files.length > 0 && { body }) })).text()
   }
 
-  // Evidence for: Upload
   test('a block that Kubo cannot decode leaves no pin, also below a root or behind another such block', async () => {
     const { kubo, door } = cluster.peer(0)
     const proxy = `http://127.0.0.1:${door.split('/').at(-1)}`

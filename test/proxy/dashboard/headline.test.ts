@@ -37,7 +37,7 @@ function textOf(state: Pick<ClusterState, 'overview' | 'shortage'> & Partial<Clu
   return `${title} ${text} ${tab}`
 }
 
-// Evidence for: Status; `status` counts before it reassures
+// Evidence for: `status` counts before it reassures
 test('nothing reassures while a pin has no copy, or while that is not known', () => {
   const unproven = [null, { ...counted, pins: 8 }, { ...counted, short: 1, arriving: 1 }, { ...counted, short: 1, unreachable: 1 }]
   for (const [name, overview] of Object.entries(overviews)) {

@@ -134,7 +134,6 @@ test('a name that was pointed to this machine is not that of its page', async ()
   assert.equal(status, 403)
 })
 
-// Evidence for: Rights
 test('behind a proxy that replaces Host, the page is known by a header that no other page may send', async () => {
   const cors = { ...defaultCors, allowedOrigins: ['*'], allowedHeaders: ['*'] }
   await using server = await openTestServer(await testCluster(), { cors, hostNames: ['ipfs.example.org', '203.0.113.7'] })

@@ -144,7 +144,6 @@ test('a request on an idle connection that the gateway has closed is sent again'
   assert.deepEqual(world.counts(), [0, 3])
 })
 
-// Evidence for: Gateway
 test('a file continues at the next holder, by a range and without the conditions of the client', async () => {
   using world = await openWorld(ranged(), ranged({ cutAt: 300_000 }), ranged({ cutAt: 700_000 }), ranged())
   const answer = await world.ask({ headers: { 'if-none-match': '"other"' } })

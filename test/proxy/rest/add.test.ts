@@ -130,7 +130,6 @@ test('an archive whose root is not stored, and a file that is none, are reported
   assert.deepEqual([text.status, await messageOf(text)], [400, 'the file cannot be read as a CAR file: unexpected EOF'])
 })
 
-// Evidence for: Upload
 test('an upload to a Kubo that has frozen ends with an error, and one to a busy Kubo goes on', async () => {
   let isFrozen = false
   let asked = 0
@@ -159,7 +158,6 @@ test('two files of one name in one folder get an error that says so', async () =
   assert.deepEqual([answer.status, /two files in one folder/.test(await messageOf(answer))], [400, true])
 })
 
-// Evidence for: Upload
 test('an archive that lacks a block is answered with the block, once nobody has had it for the time of a pin', async () => {
   await using world = await open({ 'dag/import': reads(), 'dag/stat': lacks(b) })
   world.cluster.pin = () => Promise.reject(new ClusterError({ code: 'timeout' }, 'no block arrived for 120 s'))
@@ -168,7 +166,6 @@ test('an archive that lacks a block is answered with the block, once nobody has 
   assert.match(await messageOf(answer), new RegExp(`lacks block ${b}.*no-pin=true`))
 })
 
-// Evidence for: Upload
 test('Kubo is not asked to pin an upload, so a manual pin outlasts a refusal, and an unpin', async () => {
   const asked: unknown[] = []
   const stores: Scripted = (request, response, query) => {
@@ -203,7 +200,6 @@ test('an upload succeeds if its pin is removed while it waits for the copies', a
   assert.deepEqual(lines(await (await answer).text()), [{ name: 'x', cid: a }])
 })
 
-// Evidence for: Upload
 test('when the cluster refuses one of several roots, the others are taken back, and what was pinned before stays', async () => {
   await using world = await open({ add: reads(...[a, b, c].map(Hash => ({ Name: Hash, Hash, Size: '1' }))) })
   await world.cluster.pin(a, { name: 'before' })
@@ -245,7 +241,7 @@ async function untilBroken({ body }: Response): Promise<string> {
   return text
 }
 
-// Evidence for: Upload
+// Evidence for: An upload survives the loss of any one machine
 test('a root is answered once a second Kubo has it, and heartbeats or progress keep the connection open until then', async () => {
   await using world = await open({ add: reads({ Name: 'x', Hash: a, Size: '9' }) }, { peers: 2, pinTimeoutMs: 100 })
   const copied = Promise.withResolvers<void>()
@@ -262,7 +258,6 @@ test('a root is answered once a second Kubo has it, and heartbeats or progress k
   assert.deepEqual([first.cid, first.copies.wanted, first.copies.done, later.at(-1)], [null, 2, false, root])
 })
 
-// Evidence for: Upload
 test('an upload whose second copy fails leaves the pins as they were, but a client that stops waiting leaves its pin', async () => {
   const stored = [a, b].map(Hash => ({ Name: Hash, Hash, Size: '9' }))
   await using world = await open({ add: reads(...stored) }, { peers: 2, pinTimeoutMs: 100 })
@@ -286,7 +281,6 @@ test('an upload whose second copy fails leaves the pins as they were, but a clie
   assert.deepEqual(await names(), ['later', 'later'])
 })
 
-// Evidence for: Upload
 test('a client that leaves half-way ends the call to Kubo, and nothing is pinned', async () => {
   let isReading = false
   let hasEnded = false
@@ -309,7 +303,6 @@ test('a client that leaves half-way ends the call to Kubo, and nothing is pinned
   assert.equal((await world.cluster.pinset()).size, 0)
 })
 
-// Evidence for: Upload
 test('a client that leaves when all is sent ends the call to Kubo, and nothing is pinned', async () => {
   const state = { isRead: false, hasEnded: false }
   await using world = await open({

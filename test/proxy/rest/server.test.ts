@@ -233,7 +233,7 @@ suite('documents', () => {
 })
 
 suite('failures', () => {
-  // Evidence for: Overload; RS57
+  // Evidence for: RS57
   test('each kind has its status, Retry-After where asking again helps', async () => {
     const cluster = await testCluster()
     await using server = await openTestServer(cluster)
@@ -581,7 +581,6 @@ suite('opening and closing', () => {
     })
   })
 
-  // Evidence for: Stop
   test('a call in flight is finished, idle connections are not waited for, twice is once', async () => {
     const cluster = await testCluster()
     const server = await openTestServer(cluster, { closeTimeoutMs: 30_000 })

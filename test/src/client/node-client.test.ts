@@ -73,7 +73,6 @@ test('the timeout for repositories is sent with the request', async () => {
   assert.equal(limitMs, undefined)
 })
 
-// Evidence for: Pin or unpin without success
 test('every fault of a peer is thrown by the client as it was', async () => {
   await using subject = await open()
   for (const fault of faults) {
@@ -209,7 +208,7 @@ test('a certificate that is not trusted fails a read and a write alike, and the 
   await assert.rejects(client.pin(cid), { ...expected, message: /is not valid: certificate has expired/ })
 })
 
-// Evidence for: Pin or unpin without success; RS3
+// Evidence for: A pin or unpin can be repeated; RS3
 test('a connection that breaks before the answer leaves a write unknown, a read failed', async () => {
   await using server = await serve(request => request.socket.destroy())
   await using client = new FlotillaClient({ address: server.url })
@@ -233,7 +232,6 @@ test('a stream that is cut in the middle is a failure, not an end', async () => 
   assert.deepEqual(seen, [cid])
 })
 
-// Evidence for: Get and list
 test('a list whose trailers were lost is refused, unless its last item marks its end', async () => {
   const items: Readonly<Record<string, object>> = {
     '/allocations': { cid },
@@ -253,7 +251,6 @@ test('a list whose trailers were lost is refused, unless its last item marks its
   assert.equal((await collect(client.follow(cid))).length, 1)
 })
 
-// Evidence for: Get and list
 test('through nginx a complete list is accepted, and a late failure is reported', { skip: !nginx && 'nginx is not installed' }, async t => {
   await using subject = await open()
   await subject.client.pin(cid)

@@ -30,7 +30,6 @@ async function deadAt(column: 'retransmissions' | 'probes', counts: readonly num
 
 const vanished = [5, 6, 7, 7, 7, 8, 8, 8, 9, 10, 10, 11]
 
-// Evidence for: A client or a remote Kubo vanishes
 test('a connection ends once its packets have had no answer for twelve checks', { skip }, async () => {
   assert.equal(await deadAt('retransmissions', [0, 0, ...vanished]), 14)
   assert.equal(await deadAt('probes', vanished), 12)

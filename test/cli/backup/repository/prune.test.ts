@@ -246,7 +246,6 @@ test('a restore that is suspended at any request, while a prune moves its blocks
   }
 })
 
-// Evidence for: Backup
 test('creates, prunes and checks that are suspended and killed at random, with wrong clocks, break no complete snapshot', async () => {
   using w = await world()
   const { content } = w
@@ -346,7 +345,6 @@ test('a prune stops at a damaged block that it would move, and deletes no pack t
   assert.ok(w.target.files.has(pack))
 })
 
-// Evidence for: Backup
 test('the last complete snapshot is not removed, and one that cannot be read stops a prune until it is named', async () => {
   using w = await world()
   const { machine, target } = w

@@ -60,7 +60,6 @@ async function sent(form: UploadForm, onChunk = (_position: number): void => {})
   return Object.fromEntries(await Promise.all(files.map(async file => [nameOf(file), Buffer.from(await file.bytes())])))
 }
 
-// Evidence for: Upload
 test('whatever happens to a folder during its upload, the files are those of its start, or the change is named', async () => {
   const random = seededRandom()
   const pick = <T>(all: readonly T[]): T => all[Math.floor(random() * all.length)] ?? assert.fail()

@@ -50,7 +50,6 @@ async function factorsOf(cluster: TestCluster, cid: Cid): Promise<Record<string,
   return Object.fromEntries((await cluster.requests(cid)).map(one => [one.name, `${one.replicationMin} ${one.replicationMax}`]))
 }
 
-// Evidence for: Change the number of copies
 test('a full cluster is advised to lower its copies, and each member then gives up about a third of its pins', async () => {
   const cids = cidsOf(60)
   await using subject = await open(cids)
@@ -101,7 +100,6 @@ test('an import lowers the copies while all members are full', async () => {
   for (const { allocations } of (await cluster.pinset()).values()) assert.equal(allocations.length, 2)
 })
 
-// Evidence for: Change the number of copies
 test('a pin that is removed meanwhile stays removed, and only in a given list is that a failure', async () => {
   const [removed, late, kept] = [testCid(0), testCid(1), testCid(2)]
   await using subject = await open([removed, late, kept])

@@ -76,7 +76,6 @@ describe('a transaction that fails', { skip: withoutEtcd }, () => {
     return wrong
   }
 
-  // Evidence for: Pin or unpin without success
   test('after etcd has applied it leaves every confirmed pin in place, and no refused one', async () => {
     assert.deepEqual(await wrongAnswers('doubt', inconclusiveErrors, ['confirmed', 'refused']), [])
   })

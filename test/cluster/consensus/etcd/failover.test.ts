@@ -80,18 +80,14 @@ async function survives(fault: MemberFault, pick: (leader: number) => readonly n
   assert.deepEqual(new Set(kvs.map(({ version }: { version: number }) => version)), new Set([1]), 'each row was written once')
 }
 
-// Evidence for: One bad member of etcd
 test('pins, reads and leases go on while each member in turn is cut off from the others, the leader first', { skip }, () =>
   survives('cut off', leader => [leader, (leader + 1) % 3, (leader + 2) % 3])
 )
 
-// Evidence for: One bad member of etcd
 test('they go on while the leader of etcd is frozen', { skip }, () => survives('frozen', leader => [leader]))
 
-// Evidence for: One bad member of etcd
 test('they go on while the peers do not reach a member', { skip }, () => survives('unreachable', leader => [leader]))
 
-// Evidence for: One bad member of etcd
 test('a new peer whose first endpoint is a learner founds the cluster, pins, and names the learner', { skip }, async () => {
   await using peers = await EtcdPeers.open()
   const voters = peers.servers.endpoints

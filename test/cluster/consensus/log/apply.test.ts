@@ -40,7 +40,7 @@ for (const isCached of [true, false]) {
   })
 }
 
-// Evidence for: kill -9 of all; RS47; RS54
+// Evidence for: An acknowledged pin is not forgotten; RS47; RS54
 test('a peer has caught up once the log of its start is applied, or what a leader left of it, and stays so', async () => {
   const catchUp = new CatchUp()
   catchUp.begin(10)

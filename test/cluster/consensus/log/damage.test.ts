@@ -41,7 +41,7 @@ async function flipped(store: Store, row: Uint8Array): Promise<readonly WriteOp[
 }
 
 for (const [what, harm, said] of damages) {
-  // Evidence for: A bit that flips on disk; A bit that flips on disk; RS42; RS42
+  // Evidence for: A peer's disk fails; RS42
   test(`${what}: the peer does not start, says so, and changes nothing`, async () => {
     await using peers = await TestPeers.open()
     const peer = await peers.start(1, peers.found(1))

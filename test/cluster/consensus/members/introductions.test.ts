@@ -33,7 +33,6 @@ async function replace(peers: TestPeers, old: number, next: number, through: num
   await peers.get(old).kill()
 }
 
-// Evidence for: Who the members are
 test('a removed peer that says that others are removed is not believed', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -45,7 +44,6 @@ test('a removed peer that says that others are removed is not believed', async (
   await pin(peers.get(1), 'the others go on')
 })
 
-// Evidence for: Who the members are
 test('a removed peer brings nobody in: who is in no agreed list is served nothing that is for members', async () => {
   await using peers = await TestPeers.open()
   await three(peers)
@@ -81,7 +79,6 @@ test('a removed peer does not convince one that was away meanwhile, and still ta
   await until('it has found back', () => hasAll(peers.get(away), ['all go on']))
 })
 
-// Evidence for: Who the members are
 test('a peer finds back though all others were replaced while it was away, one by one', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

@@ -108,7 +108,7 @@ test('a peer that was a member before gets its vote again, though it first reads
   assert.deepEqual(peers.fatal, [])
 })
 
-// Evidence for: Add a peer; RS17
+// Evidence for: RS17
 test('a peer that was added and never comes costs no majority, and can be taken out again', async () => {
   await using peers = await TestPeers.open()
   const founder = await peers.start(1, peers.found(1))
@@ -122,7 +122,7 @@ test('a peer that was added and never comes costs no majority, and can be taken 
   assert.equal(founder.consensus.status().members.length, 1)
 })
 
-// Evidence for: A lost volume; RS21
+// Evidence for: A disk is lost; RS21
 test('a peer that lost its data is not let in under its old name, and the error says how to come back', async () => {
   await using peers = await TestPeers.open()
   await three(peers)

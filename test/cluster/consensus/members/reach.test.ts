@@ -18,7 +18,7 @@ describe('how long a client waits', () => {
     assert.equal(reach({ voters: 1, connected: [] }).proposalTimeoutMs(null, 10_000), 10_000)
   })
 
-  // Evidence for: A network partition; RS61
+  // Evidence for: The network splits; RS61
   test('at a peer that reaches nobody, or half of all, not even two seconds', () => {
     for (const alone of [reach({ voters: 3, connected: [] }), reach({ voters: 4, connected: [2] })]) {
       assert.ok(alone.proposalTimeoutMs(null, 10_000) < 2_000)

@@ -41,7 +41,7 @@ async function table(store: Store): Promise<string[]> {
   return rows
 }
 
-// Evidence for: Pin or unpin without success; RS3
+// Evidence for: A pin or unpin can be repeated; RS3
 test('an operation that arrives twice is applied once and answers the same', () => {
   const sessions = new Sessions()
   const one = { origin: origin(1), sequence: 5, answeredBelow: 3 }

@@ -149,7 +149,7 @@ async function damagedLeader(peers: TestPeers): Promise<TestPeer> {
   return leader
 }
 
-// Evidence for: A bit that flips on disk
+// Evidence for: A peer's disk fails
 test('a damaged leader stops before the last chunk of its snapshot, and the receiver goes on', async () => {
   await using peers = await TestPeers.open()
   await damagedLeader(peers)

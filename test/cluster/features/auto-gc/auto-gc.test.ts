@@ -50,7 +50,6 @@ function formOf(text: string): RequestInit {
   return { body }
 }
 
-// Evidence for: Automatic garbage collection
 test('only a member with the setting collects, and health names the setting for the other', async () => {
   const cluster = await open({ peers: 2, files: [{}, file], settings: { informerIntervalMs: 500 } })
   cluster.kubos.forEach(fill)
@@ -119,7 +118,6 @@ test('an operator sets a pause, which status shows, and lifts it', async () => {
   await untilEnded(cluster, 'auto-gc-blocked')
 })
 
-// Evidence for: Automatic garbage collection
 test("resume lifts only the operator's pause, and health names the command that lifts the others", async () => {
   const cluster = await open()
   await using server = await openTestServer(cluster)
@@ -137,7 +135,6 @@ test("resume lifts only the operator's pause, and health names the command that 
   await untilCollected(cluster.member(0).kubo)
 })
 
-// Evidence for: Automatic garbage collection
 test('a call at the IPFS proxy pauses its member if the peer cannot tell what it has stored, and other calls do not', async () => {
   const cluster = await open()
   const unknown = ['add?pin=false', 'block/put', 'dag/import?pin-roots=false', 'object/patch/add-link', 'car/put']
@@ -231,7 +228,6 @@ test('a restore pauses the member that gets its blocks, also after a restart', a
   await assertPaused(world.peer(0), kubo, /a restore/)
 })
 
-// Evidence for: Automatic garbage collection
 test('a full member collects beside a mass removal, and keeps its content until its author has replaced as many pins, which new pins alone do not do', async () => {
   const cluster = await open()
   const { kubo } = cluster.member(0)

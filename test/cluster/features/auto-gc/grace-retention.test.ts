@@ -115,7 +115,7 @@ function collector(nodes: readonly Node[], calls: string[] = []): (look: Look) =
   }
 }
 
-// Evidence for: Automatic garbage collection
+// Evidence for: Garbage collection keeps pinned content
 test('a stalled pin keeps exactly the blocks that can be reached from its root, through whichever Kubos have the nodes', async () => {
   const kubos = fc.subarray([self, second, third])
   const node = fc.record({ links: fc.array(fc.nat(11), { maxLength: 4 }), kubos, isFile: fc.boolean(), size: fc.constantFrom(1, 1e9) })

@@ -112,7 +112,6 @@ test('each owner gets the state of its own pins, the same with and without a sca
   }
 })
 
-// Evidence for: Status
 test('a count ends with the loss of a peer or a Kubo, and a peer that lags proves nothing', async () => {
   await using world = new World()
   world.pin('one', [c], { 'ann/': 1 })

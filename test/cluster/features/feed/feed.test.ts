@@ -168,7 +168,6 @@ test('a change of thousands of pins comes in pages, and all of it', async () => 
   assert.ok(pages >= 20, `${pages}`)
 })
 
-// Evidence for: Follow changes
 test('a reader whose changes are not all known gets a reset', async () => {
   const network = new MemoryNetwork()
   const peers = ids.map(id => new FeedPeer(id, network)) as [FeedPeer, FeedPeer]

@@ -17,7 +17,6 @@ const list = (sequence: number) => ({
   ...{ root: testCid(sequence), record: new Uint8Array([1]), sequence, signedAt: 6, pins: 2, bytes: 3, waiting: 1 }
 })
 
-// Evidence for: Published pinsets
 test('a new list counts only if it is based on the present one, and a name belongs to one key', () => {
   const agreed = new MemoryTables()
   const publications = () => agreed.table(publicationTable)

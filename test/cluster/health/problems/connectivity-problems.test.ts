@@ -48,7 +48,6 @@ test('Kubos that are connected only through the peers are named', () => {
   )
 })
 
-// Evidence for: A Kubo outside the private swarm
 test('a Kubo without swarm.key is named only beside one that has it', () => {
   const reports = { 'id-ann': { kuboSwarm: 'public' }, 'id-bob': { kuboSwarm: 'unknown' } } as const
   assert.deepEqual(sentencesOf(reports), [])

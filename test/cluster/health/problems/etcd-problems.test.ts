@@ -13,7 +13,6 @@ function health(...findings: readonly Report['etcdMembers'][]) {
   return { problems: etcdProblems(peers, reportOf), notes: etcdNotes(peers, reportOf) }
 }
 
-// Evidence for: One bad member of etcd
 test('a bad member is one problem, which names it and the peers that cannot use it', () => {
   const bad = [{ endpoint, fault: 'unusable', reason: 'no answer within 3000 ms' }]
   const [problem, ...more] = health(bad, [{ endpoint }], bad, undefined).problems

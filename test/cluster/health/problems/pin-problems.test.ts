@@ -22,7 +22,6 @@ test('a pin whose only holder is down is a problem that needs a person, and one 
   assert.match(help.map(({ text }) => text).join(' '), /do not collect garbage/)
 })
 
-// Evidence for: Upload
 test('an upload whose receiver stops before the holder has it is lost, and that peer is removed only by force', async () => {
   const cluster = await testCluster({ peers: 2 })
   const receiver = cluster.member(1)

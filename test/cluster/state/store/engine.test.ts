@@ -21,7 +21,7 @@ function bindingOf(batch: Binding['batch'], rest: Partial<Binding> = {}): Bindin
   }
 }
 
-// Evidence for: A failing disk
+// Evidence for: A peer's disk fails
 test('after one failed write every later write fails, nothing reaches the engine, and the owner is notified once', async () => {
   let batches = 0
   const failures: unknown[] = []

@@ -90,7 +90,6 @@ for (const { engine, skip } of engines) {
       assert.deepEqual(await rows(store), ['x=y'])
     })
 
-    // Evidence for: Get and list
     test('a listing shows the rows as they were when it began', async () => {
       await using store = await open()
       await store.write([put('a', '1'), put('b', '1')], { sync: false })

@@ -185,7 +185,6 @@ const floods: Readonly<Record<string, Flood>> = {
   unpins: { start: member => unpinMany(member, 0.6 * windowMax), afterMs: 300, formerSeconds: 12.5 }
 }
 
-// Evidence for: One customer beside another
 for (const [name, { start, afterMs, formerSeconds }] of Object.entries(floods))
   test(`beside ${name}, each call of another customer takes at most 5 s longer than on an idle member`, async t => {
     await using member = await openMember()

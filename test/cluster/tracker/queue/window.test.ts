@@ -9,7 +9,7 @@ const many = (count: number, name = 'pin'): Cid[] => Array.from({ length: count 
 const small = { tracker: { windowMax: 40 } }
 const inMemory = (world: TrackerWorld) => [...world.tracker.operations()].length
 
-// Evidence for: Overload; RS57
+// Evidence for: RS57
 test('with Kubo gone, memory holds a window of what waits, statuses and sums speak of all of it, and all of it is done later', async () => {
   await using world = await TrackerWorld.open(small)
   world.tracker.start()

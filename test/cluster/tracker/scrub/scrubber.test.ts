@@ -16,7 +16,6 @@ async function opened(options?: WorldOptions): Promise<TrackerWorld> {
   return world
 }
 
-// Evidence for: Recover
 test('a block that Kubo has lost is found by itself and fetched again, and the pin is never asked for again', async () => {
   await using world = await opened()
   world.fake.lost.set(two, block)

@@ -40,7 +40,7 @@ test('every failure of the read makes the copy damaged, whatever Kubo calls it, 
   }
 })
 
-// Evidence for: Copies that are lost with a peer
+// Evidence for: A moved copy is verified first
 test('an answer that is not of the command is neither a copy nor damage, and is reported', async () => {
   const faults: Fault[] = [
     { type: 'error', status: 403, message: 'Access Denied', isText: true },

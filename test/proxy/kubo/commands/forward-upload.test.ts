@@ -100,7 +100,6 @@ test('blocks, nodes and roots of archives', async () => {
   assert.deepEqual((await rootsOf('local-only=true', 'dag/import')).pinned, [])
 })
 
-// Evidence for: IPFS proxy, `add`
 test('Kubo is not asked to pin an upload, and the lease lasts until the peer has pinned the root', async () => {
   const cluster = await testCluster()
   const model = cluster.member(0).kubo
@@ -157,7 +156,7 @@ test('the proxy applies the option silent itself, so that it sees the roots', as
   assert.notEqual((await rootsOf('silent=true', 'dag/import')).text, '')
 })
 
-// Evidence for: IPFS proxy, `add`
+// Evidence for: An upload survives the loss of any one machine
 test('the line that names a root waits for the cluster', async () => {
   const cluster = await testCluster({ peers: 2 })
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
@@ -181,7 +180,6 @@ const upload = (path: string) => {
   return `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=B\r\nContent-Length: ${body.length}\r\n\r\n${body}`
 }
 
-// Evidence for: IPFS proxy, `add`
 test('a root that the cluster does not take gets no line, and the client gets an error status', async () => {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start({ add: says({ Name: 'x', Hash: a, Size: '1' }) })
@@ -225,7 +223,6 @@ test('an import reports a root that the cluster refuses in its line, and goes on
   )
 })
 
-// Evidence for: IPFS proxy, `add`
 test('if Kubo aborts, the upload fails and its root is not pinned', async () => {
   const breaks: Scripted = async (request, response) => {
     for await (const _ of request);

@@ -58,7 +58,6 @@ test('the roots of an upload share a log entry, wait for their copies within a w
   assert.equal(await answer, upload.lines.join(''))
 })
 
-// Evidence for: IPFS proxy, several roots
 test('the arguments behind one that gets no copy are as they were, also with keep_trying', async () => {
   for (const ending of ['fails', 'leaves'] as const) {
     const cluster = await testCluster()
@@ -130,7 +129,6 @@ test('the uploaded roots behind one that gets no copy stay pinned, and those of 
   }
 })
 
-// Evidence for: IPFS proxy, several roots
 test('all roots that Kubo has stored for an interrupted upload become pins, which pin/rm removes', async () => {
   const cluster = await testCluster()
   // Some of them never enter the window.
@@ -164,7 +162,6 @@ test('Kubo keeps no pin of the uploaded roots behind one that is refused', async
   assert.deepEqual(await pinned(cluster), new Set([a]))
 })
 
-// Evidence for: IPFS proxy, several roots
 test('an argument of two calls that fail is rolled back, at any members and in any order, unless a third has pinned it', async () => {
   const cluster = await testCluster({ peers: 2 })
   await using kubo = await ScriptedKubo.start()
@@ -221,7 +218,6 @@ test('nothing is agreed behind a root that is denied', async () => {
   assert.deepEqual(new Set(cluster.member(0).kubo.pinned), new Set(cids.slice(0, 20)))
 })
 
-// Evidence for: IPFS proxy, several roots
 test('pin/rm removes nothing behind an argument that fails, in the cluster or in Kubo', async () => {
   const cluster = await testCluster()
   const cids = many(30)

@@ -13,7 +13,7 @@ const cid = testCid(1)
 
 const copies = { nodes: 7, bytes: 1_234, pinned: 1, wanted: 1, done: true }
 
-// Evidence for: IPFS proxy, `pin/add`
+// Evidence for: An upload survives the loss of any one machine
 test('a pin is answered when enough peers have it, and not before', async () => {
   const cluster = await testCluster()
   await using kubo = await ScriptedKubo.start()

@@ -32,7 +32,6 @@ const indirect: Scripted = (request, response, query) => {
 
 const refs = says({ Ref: `${folder} -> ${inner}` }, { Ref: `${folder} -> ${direct}` })
 
-// Evidence for: IPFS proxy, `pin/ls`
 test('recursive and direct pins are those of the cluster, indirect ones the blocks below them, and each is listed once', async () => {
   await using kubo = await ScriptedKubo.start({ 'pin/ls': indirect, refs })
   await using proxy = await openTestIpfsProxy(await cluster(folder), kubo)

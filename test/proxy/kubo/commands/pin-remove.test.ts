@@ -83,7 +83,6 @@ test('cid-base applies to the text and XML of pin/update, and to no error', asyn
   assert.match((await call(proxy, `pin/update?arg=${b}&arg=${a}&cid-base=base36&enc=xml`)).text, /^<PinOutput><Pins>k/)
 })
 
-// Evidence for: IPFS proxy, `pin/rm`
 for (const removal of [`pin/rm?arg=${a}`, `pin/update?arg=${a}&arg=${b}`])
   for (const next of [`block/rm?arg=${a}`, 'repo/gc', `pin/add?arg=${a}&recursive=false`])
     test(`${removal.split('?')[0]} answers while Kubo has the pin, and ${next.split('?')[0]} waits until it has not`, async t => {

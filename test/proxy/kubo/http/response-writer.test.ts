@@ -65,7 +65,6 @@ test('behind a body that nobody read nothing can follow', async () => {
   assert.equal(got, 'HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n')
 })
 
-// Evidence for: IPFS proxy, `pin/ls`
 test('a broken answer never looks finished', async () => {
   const begun = await replyTo(response => {
     response.begin(200, [])

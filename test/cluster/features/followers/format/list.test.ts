@@ -71,7 +71,6 @@ test('a list orders its pins by hash, and a changed list is read in part', async
   assert.deepEqual([next.count, next.fetched], [501, 2])
 })
 
-// Evidence for: Following
 test('a list that lies is refused with the reason', async () => {
   const read = ({ root, block }: ReturnType<typeof listOf>) => PinList.read(root, { block, slicer })
   await assert.rejects(read(listOf(50, { change: pins => [...pins, ...pins.slice(-1)] })), /comes twice/)
@@ -113,7 +112,6 @@ test('damaged blocks end as an error, and never as another list', async () => {
   assert.throws(() => decodeShard(new Uint8Array(1 << 20).fill(0x81), { index: 0, bits: 0 }))
 })
 
-// Evidence for: Following
 test('an IPNS record is taken only with the signature of the key in the name', () => {
   const [key, other] = [new SigningKey(SigningKey.newSeed()), new SigningKey(SigningKey.newSeed())]
   const record = { root: linkOf(new Uint8Array()), sequence: 7, validUntil: 1_800_000_000_000 }

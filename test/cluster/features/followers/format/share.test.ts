@@ -130,7 +130,6 @@ test('no pin stays short of copies because the followers with headroom already h
   }
 })
 
-// Evidence for: Following
 test('all pins get the copies that the space allows, every follower is nearly full, and little moves when one leaves and one joins', () => {
   for (const seed of [1, 2, 3]) {
     const world = tenFollowers(seed)

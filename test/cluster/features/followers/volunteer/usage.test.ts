@@ -40,7 +40,6 @@ test('an old version stays for a day, and until the new one is whole', () => {
   assert.deepEqual([dueAt(dayMs, true), dueAt(9 * dayMs, false), dueAt(2 * dayMs, true)], [[], [], [oldVersion(0)]])
 })
 
-// Evidence for: Following
 test('many old versions go without a confirmation, many other pins do not', () => {
   const seeds = Array.from({ length: 50 }, (_, seed) => seed)
   const outcome = (pins: ChosenPin[]) => {
