@@ -1,4 +1,4 @@
-/** The page that says who may do what is asked row by row: the ports are opened with the settings of the row, and each client tries. */
+/** The rules of docs/reference/access.md, by the rows of access-cases.md: the ports are opened with a row's settings, and its client tries. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { request } from 'node:http'
@@ -70,7 +70,7 @@ interface Row {
   readonly changes: string
 }
 
-const page = readFileSync(resolve(import.meta.dirname, '../../docs/reference/access.md'), 'utf8')
+const page = readFileSync(resolve(import.meta.dirname, 'access-cases.md'), 'utf8')
 const rows: readonly Row[] = page.split(/^## /m).flatMap(section => {
   const port = Number.parseInt(section, 10) as Port
   return [...section.matchAll(/^\| (.+) \| (.+) \| (yes|no) \| (yes|no) \|$/gm)].map(
