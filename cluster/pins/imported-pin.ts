@@ -1,4 +1,4 @@
-/** Decides what an import makes of a pin that exists. It is pure, and docs/reference/pins.md has the same rules as a table. */
+/** Decides what an import makes of a pin that exists. It is pure, and docs/reference/pins.md has the main rules. */
 import { isDeepStrictEqual } from 'node:util'
 import { importedFields } from '../../src/pin-files/stated-fields.ts'
 import { isPlacedByHand, type PinRequest, placedMarkOf, requestsOf, withRequests } from '../../src/pin-requests.ts'

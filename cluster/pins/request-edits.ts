@@ -1,6 +1,6 @@
 /**
  * Decides what a call does to the requests of a pin. This is the only place that decides it, for all ports, and it is pure: `pins.ts`
- * gives it the pin as it is when the change is agreed. docs/reference/pins.md has the same rules as a table.
+ * gives it the pin as it is when the change is agreed. docs/reference/pins.md has the main rules as a table.
  *
  * A request belongs to the owner of a prefix if its name begins with that prefix. Each owner has one *ordinary* request for a CID, which
  * pinning the CID again replaces, and any number of requests at the pinning service. For callers without a prefix it is the base request.

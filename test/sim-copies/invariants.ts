@@ -60,7 +60,7 @@ const promptEvidenceMs = 2_000
 const slowEvidenceMs = 3 * requestTimeoutMs
 /** Until the peer has looked up an upload, if nothing is slow. */
 const uploadMs = 6_000
-/** docs/reference/guarantees.md: lists notice a pin that was removed in Kubo within a minute. */
+/** docs/reference/pins.md: lists notice a pin that was removed in Kubo within a minute. */
 const recordsMs = 60_000
 /** Until an unpin that has interrupted a fetch is repeated. */
 const interruptedMs = 10_000
@@ -324,7 +324,7 @@ export class Invariants {
     if (manual === null || (pin?.name === manual.name && (pin.mode === manual.mode || pin.mode === 'recursive'))) return
     copy.manual = null
     if (call === null) return
-    // docs/reference/guarantees.md admits this: it was made between an upload and the peer's lookup, or between that and the peer's call.
+    // docs/reference/pins.md admits this: it was made between an upload and the peer's lookup, or between that and the peer's call.
     const sinceMs = call.receivedMs - this.#evidenceMs
     const isRace = manual.isAfterUpload || copy.lookupsMs.some(ms => ms >= sinceMs && ms <= manual.sinceMs)
     if (isRace) this.#world.count('manual pins lost in the admitted race')

@@ -16,7 +16,7 @@ export const owners = ['ann', 'bob', 'cem'] as const
 const requestsOfOwner = 100
 /** A call with an unknown outcome could overtake the next one. After this time, three times `propose_timeout`, it no longer can. */
 const settledMs = 30_000
-/** These promise that nothing has changed (docs/reference/guarantees.md). */
+/** These promise that nothing has changed (docs/reference/pins.md). */
 const refusals = ['no_leader', 'not_enough_peers', 'invalid', 'refused', 'overloaded'] as const
 
 /** Some of the first pins stay to the end, through the upgrade and every replacement. */

@@ -71,7 +71,7 @@ const addOptions = [
 const repoStat: AnsweredCommand = {
   right: 'read',
   isAllowedWithPrefix: false,
-  does: 'Sizes and objects are sums over the Kubos of all peers that answer within five seconds, or three times what the Kubo behind the proxy took. The header `X-Flotilla-Missing` names the other peers. Path and version are those of the Kubo behind the proxy.',
+  does: 'Sums the sizes and objects of all Kubos. The header `X-Flotilla-Missing` names the peers that have not answered in time.',
   options: { 'size-only': ['flag', 's'], human: ['flag', 'H'] },
   isSum: true,
   arguments: 'none',
@@ -82,7 +82,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/add': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Pins each argument in the cluster, after it is resolved. Returns when enough peers have it, and shows the progress of all of them.',
+    does: 'Pins each argument in the cluster, and [waits for its copies](#when-a-pin-returns).',
     options: { recursive: ['flag', 'r'], name: ['text', 'n'], progress: ['flag'], ...fastProvide },
     arguments: 'paths',
     isStream: call => call.flag('progress', false),
@@ -92,7 +92,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/rm': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: "Removes the caller's own request. Returns once that is agreed. A following `block/rm` or `repo/gc` first waits for the Kubos to drop the pin, unless `flotilla.unpin_delay` holds it. A pin that only this Kubo has is removed there.",
+    does: "Removes the caller's own request, and returns once that is agreed. The Kubos drop the pin a moment later, unless `flotilla.unpin_delay` holds it. A following `block/rm` or `repo/gc` at the proxy waits for them.",
     options: { recursive: ['flag', 'r'] },
     arguments: 'paths',
     run: pinRemove
@@ -100,7 +100,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/ls': {
     right: 'read',
     isAllowedWithPrefix: true,
-    does: 'Lists the recursive and direct pins of the cluster, with names. Indirect pins are the blocks that the Kubo behind the proxy has below a pin of the cluster or a manual pin, and can reach without passing a bad block. A removed pin does not count while it is held, nor does an old version.',
+    does: 'Lists the pins of the cluster, with their names. Indirect pins are the blocks that this Kubo has below those pins, or below its manual pins.',
     options: { type: ['text', 't'], quiet: ['flag', 'q'], stream: ['flag', 's'], name: ['text', 'n'], names: ['flag'] },
     arguments: 'optional paths',
     isStream: call => call.flag('stream', false),
@@ -109,7 +109,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/verify': {
     right: 'administer',
     isAllowedWithPrefix: false,
-    does: 'Checks only the Kubo behind the proxy, and reports its copies of pins of the cluster and its manual pins.',
+    does: 'Checks only the copies and the manual pins in this Kubo.',
     options: { verbose: ['flag'], quiet: ['flag', 'q'] },
     // Kubo ignores arguments, also one in the path.
     arguments: 'optional paths',
@@ -119,7 +119,7 @@ export const table: Readonly<Record<string, Command>> = {
   'pin/update': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: "Pins the new root with the options of the old one and on the same peers. Removes the caller's request for the old one when enough peers have the new one, and returns as `pin/rm` does.",
+    does: "Pins the new root with the options of the old one, on the same peers. Once the new root has its copies, it removes the caller's request for the old one.",
     options: { unpin: ['flag'], ...fastProvide },
     arguments: 'two paths',
     waitsForCopies: true,
@@ -128,7 +128,7 @@ export const table: Readonly<Record<string, Command>> = {
   add: {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Kubo adds the files. Each root becomes a pin of the cluster, and its line is sent when enough peers have it. It also takes [options of ipfs-cluster](../coming-from-ipfs-cluster.md#the-ipfs-proxy). With `only-hash` or `pin=false` the call passes to Kubo.',
+    does: 'Pins each root in the cluster, and names it once it has its copies. It also takes [options of ipfs-cluster](../coming-from-ipfs-cluster.md#the-ipfs-proxy). With `only-hash` or `pin=false`, the call passes to this Kubo.',
     options: { 'only-hash': ['flag', 'n'], pin: ['flag'], 'pin-name': ['text'], silent: ['flag'], 'wrap-with-directory': ['flag', 'w'] },
     isForCluster: call => !call.flag('only-hash', false) && call.flag('pin', true),
     arguments: 'files',
@@ -139,7 +139,7 @@ export const table: Readonly<Record<string, Command>> = {
   'block/put': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'With `pin`, each block becomes a pin of the cluster before its line is sent, once [the blocks that it links to](pins.md#garbage-collection) are fetched. Without it, the call passes to Kubo.',
+    does: "With `pin`, each block becomes a pin of the cluster. Without it, the call passes to this Kubo. Send linked blocks first: while a pin lacks some, this Kubo's garbage collections can fail.",
     options: { pin: ['flag'], 'allow-big-block': ['flag'] },
     isForCluster: call => call.flag('pin', false),
     arguments: 'files',
@@ -149,7 +149,7 @@ export const table: Readonly<Record<string, Command>> = {
   'dag/put': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'With `pin`, each node becomes a pin of the cluster, as with `block/put`. Without it, the call passes to Kubo.',
+    does: 'The same as `block/put`, for each node.',
     options: { pin: ['flag'] },
     isForCluster: call => call.flag('pin', false),
     arguments: 'files',
@@ -159,7 +159,7 @@ export const table: Readonly<Record<string, Command>> = {
   'dag/import': {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Each root becomes a pin of the cluster. A failure is reported in its line as `PinErrorMsg`. With `pin-roots=false` the call passes to Kubo.',
+    does: "Pins each root in the cluster, and reports a failure in the root's `PinErrorMsg`. With `pin-roots=false`, the call passes to this Kubo.",
     options: { 'pin-roots': ['flag'], silent: ['flag'] },
     // Also with `local-only`: a Kubo that has this option names no root, and an older one ignores it and pins them.
     isForCluster: call => call.flag('pin-roots', true),
@@ -172,7 +172,7 @@ export const table: Readonly<Record<string, Command>> = {
   'repo/gc': {
     right: 'administer',
     isAllowedWithPrefix: false,
-    does: 'Runs garbage collection in the Kubos of all peers, and reports each removed block. A peer that is down or skipped is reported in the trailer. Pins of the cluster are safe everywhere, and so is [content that a pin waits for](pins.md#garbage-collection).',
+    does: '[Collects garbage](../garbage-collection.md) in the Kubos of all peers. The trailer names a peer that is down or was skipped.',
     options: { 'stream-errors': ['flag'], quiet: ['flag', 'q'], silent: ['flag'] },
     isSum: true,
     arguments: 'none',
@@ -186,7 +186,7 @@ const ofKuboKeys = { right: 'administer', isAllowedWithPrefix: false, options: {
 
 const keyList: NameCommand = {
   ...ofNames,
-  does: 'Lists the keys of the Kubo behind the proxy, and then the names of the cluster. A token that may not administer sees only the names, and a customer only its own.',
+  does: 'Lists the keys of this Kubo, and then the names of the cluster. Only a token that may administer sees the keys, and a customer sees only its own names.',
   options: { l: ['flag'], 'ipns-base': ['text'] },
   arguments: 'none',
   isOwn: (_, names) => names.hasKeys,
@@ -195,14 +195,14 @@ const keyList: NameCommand = {
 
 const newKey: NameCommand = {
   ...ofKuboKeys,
-  does: 'Refused for the label of a name. Other keys are made in the Kubo behind the proxy, and are lost with it.',
+  does: 'Makes a key in this Kubo only, so the key is lost with it. The label of a name is refused.',
   isOwn: ({ args: [label = ''] }, names) => names.isLabel(label),
   run: refuseLabel
 }
 
 const changedKeys: NameCommand = {
   ...ofKuboKeys,
-  does: 'Never changes a name of the cluster. If Kubo still has a key with that label, the call applies to that key.',
+  does: 'Applies only to the keys of this Kubo, and never to a name of the cluster.',
   isOwn: ({ args }, names) => args.some(label => names.isLabel(label)),
   run: changeKuboKeys
 }
@@ -211,7 +211,7 @@ export const nameCommands: Readonly<Record<string, NameCommand>> = {
   'name/publish': {
     ...ofNames,
     right: 'pin',
-    does: 'With the label or the IPNS name of a name as `key`: pins the content, waits for its minimum of copies, and makes it the current version, as `flotilla name set` does.',
+    does: 'If `key` is the label or the IPNS name of a name, the call acts like `flotilla name set`: it pins the content, waits for its copies, and makes it the current version.',
     options: {
       key: ['text', 'k'],
       lifetime: ['text', 't'],
@@ -229,7 +229,7 @@ export const nameCommands: Readonly<Record<string, NameCommand>> = {
   },
   'name/resolve': {
     ...ofNames,
-    does: 'Answers a name of the cluster from the agreed state, without a cache.',
+    does: 'Resolves a name of the cluster without a cache.',
     options: { recursive: ['flag', 'r'], nocache: ['flag', 'n'], stream: ['flag', 's'] },
     arguments: 'optional paths',
     isStream: call => call.flag('stream', false),
@@ -248,8 +248,8 @@ export const nameCommands: Readonly<Record<string, NameCommand>> = {
 export const passed: Readonly<Record<string, string>> = {
   'pin/remote': 'Connects Kubo to a pinning service, such as [that of the cluster](pinning-service.md).',
   'block/rm': 'Kubo refuses to remove pinned blocks.',
-  files: 'MFS belongs to the Kubo behind the proxy and is not replicated: see below.',
-  shutdown: 'Stops the Kubo behind the proxy. The cluster continues, and [other members answer](#while-kubo-is-down) reads and uploads.'
+  files: '[MFS](#mfs) is not replicated.',
+  shutdown: 'Stops this Kubo. [Other members answer](#while-kubo-is-down) reads and uploads meanwhile.'
 }
 
 /** A command that has one of these options can pin. If neither list above has the command, its pins are on one node only. */
