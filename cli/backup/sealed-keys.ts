@@ -1,4 +1,4 @@
-/** Private keys, encrypted by a passphrase with scrypt and AES-256-GCM. docs/reference/backup-state.md describes the format. */
+/** Private keys, encrypted by a passphrase with scrypt and AES-256-GCM. docs/reference/backup-format.md describes the format. */
 import { createCipheriv, createDecipheriv, randomBytes, scrypt } from 'node:crypto'
 import { z } from 'zod'
 import { privateKeyJson } from '../../src/api/backup.ts'

@@ -1,4 +1,4 @@
-/** What a backup saves beside pins and content, and what the cluster knows of its backups. docs/reference/backup-state.md has the rules. */
+/** What a backup saves beside pins and content, and what the cluster knows of its backups. docs/reference/backup-format.md has the rules. */
 
 import { invalid } from '../errors.ts'
 import { Secret } from '../secret.ts'

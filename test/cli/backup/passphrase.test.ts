@@ -29,7 +29,7 @@ test('a file and a variable give the same passphrase, and an empty or short one 
   await assert.rejects(read({}, file), /is not UTF-8 text: .*openssl rand -hex/)
 })
 
-test('the keys can be decrypted as docs/reference/backup-state.md says', async () => {
+test('the keys can be decrypted as docs/reference/backup-format.md says', async () => {
   const sealed = await sealKeys({ k51name: new Secret(Uint8Array.of(1, 2, 3)) }, new Secret('cafe\u0301 au lait, please'))
   const { n, r, p } = sealed as { readonly n: number; readonly r: number; readonly p: number }
   const bytes = (field: string) => Buffer.from(String(sealed[field]), 'base64')

@@ -189,7 +189,7 @@ test('for every kind of agreed row, the reference says whether a backup saves it
   }
   const letters = Array.from({ length: 94 }, (_, at) => String.fromCharCode(33 + at)).filter(isAgreed)
   assert.deepEqual(letters, Object.keys(decided).sort(), 'decide whether a backup saves the new kind: cluster/features/backup/')
-  const page = await readFile(new URL('../../../../docs/reference/backup-state.md', import.meta.url), 'utf8')
+  const page = await readFile(new URL('../../../../docs/reference/backup-format.md', import.meta.url), 'utf8')
   for (const words of Object.values(decided)) assert.match(page, new RegExp(`^\\| [^|]*${words}[^|]* \\| (yes|no) \\|`, 'm'))
 })
 
