@@ -99,6 +99,28 @@ suite('three machines', { concurrency: true }, () => {
     assert.deepEqual([(await machines.add()).status, copiesIn(machines.cluster)], [200, 1])
   })
 
+  // Evidence for: An upload survives the loss of any one machine
+  test('with a minimum of three, an upload waits for the third copy beyond five seconds', async () => {
+    await using machines = await threeMachines({ cluster: { replication_factor_min: 3, replication_factor_max: -1 } })
+    const { cluster, add } = machines
+    const finish = slowDown(cluster, 2)
+    const copiesAtReturn = add().then(() => copiesIn(cluster))
+    await until('two Kubos have it', () => copiesIn(cluster) === 2)
+    await cluster.clock.sleep(6_500)
+    finish()
+    assert.equal(await copiesAtReturn, 3)
+  })
+
+  // Evidence for: An upload survives the loss of any one machine
+  test('"pin add" fails too while the other two Kubos are down, unless it asks not to wait', async () => {
+    await using machines = await threeMachines()
+    await stopKubos(machines.cluster, [1, 2])
+    const { status, text } = await call(machines.proxy, `pin/add?arg=${cid}`)
+    assert.equal(status, 500)
+    assert.match(text, /needs 2 copies, but peer-1 gets no answer from its Kubo/)
+    assert.equal((await call(machines.proxy, `pin/add?arg=${cid}&flotilla-wait=committed`)).status, 200)
+  })
+
   // Evidence for: One machine may fail
   test('without one machine, uploads and reads go on, and it catches up when it is back', async () => {
     await using machines = await threeMachines()
@@ -111,7 +133,7 @@ suite('three machines', { concurrency: true }, () => {
     await until('it has its copy', () => copiesIn(cluster) === 3)
   })
 
-  // Evidence for: One machine may fail
+  // Evidence for: The majority is lost; One machine may fail
   test('without two machines, the third serves its content and changes no pin', async () => {
     await using machines = await threeMachines()
     const { cluster, proxy, add } = machines
