@@ -50,44 +50,24 @@ const rare = { isTemporary: true } as const
 export const rows = {
   cluster: keySection('cluster', {
     peername: row('peername', text, hostname(), 'Name of this peer in lists and messages.', { shownDefault: 'the name of the host' }),
-    secret: row(
-      'secret',
-      secret,
-      null,
-      'Secret that all peers of a cluster share. A new peer needs it to join. "flotilla init" creates one.'
-    ),
-    leaveOnShutdown: row(
-      'leave_on_shutdown',
-      flag,
-      false,
-      'Leave the cluster when the peer stops, as "flotilla leave" does. If that is refused, the peer stays a member.'
-    ),
-    listenMultiaddress: row(
-      'listen_multiaddress',
-      peerAddresses,
-      ['/ip4/0.0.0.0/tcp/9096' as Multiaddr],
-      'Addresses at which this peer listens for other peers; TCP only.'
-    ),
+    secret: row('secret', secret, null, 'Secret that all peers share. "flotilla init" creates one.'),
+    leaveOnShutdown: row('leave_on_shutdown', flag, false, 'Leave the cluster when the peer stops.'),
+    listenMultiaddress: row('listen_multiaddress', peerAddresses, ['/ip4/0.0.0.0/tcp/9096' as Multiaddr], 'TCP addresses for other peers.'),
     announceMultiaddress: row('announce_multiaddress', peerAddresses, [], 'Addresses to announce instead of the listen addresses.'),
     peerAddresses: row(
       'peer_addresses',
       addressesOfPeers,
       [],
-      'Addresses of other peers, used if the addresses that the cluster knows are out of date. A new peer joins the cluster of these peers. If none of them is in a cluster, it waits until all are running, and one of them founds the cluster. A DNS name for all peers, such as /dns4/peers/tcp/9096, can be the same on each of them.'
+      'Addresses of other peers, for joining or founding a cluster, and for finding members that have moved.'
     ),
-    mdnsIntervalMs: row(
-      'mdns_interval',
-      duration(),
-      10_000,
-      'How often this peer announces its address on its private networks by multicast DNS. New peers with the same secret then form one cluster without further settings. 0s turns it off. A peer that listens on or announces only loopback addresses never does it.'
-    ),
+    mdnsIntervalMs: row('mdns_interval', duration(), 10_000, 'How often the peer announces itself by multicast DNS; 0s turns that off.'),
     dialPeerTimeoutMs: inert('dial_peer_timeout', duration({ leastMs: 1 }), 3_000, 'Time limit for connecting to a peer.'),
     stateSyncIntervalMs: row('state_sync_interval', duration({ leastMs: 1_000 }), 300_000, 'How often expired pins are removed.'),
     pinRecoverIntervalMs: row(
       'pin_recover_interval',
       orWord(duration({ leastMs: 1_000 }), 'auto'),
       'auto',
-      'How often the pins of this peer are compared with those in its Kubo. auto is 12 minutes, and grows in proportion above 100,000 pins in Kubo.',
+      'How often the pins are compared with those in Kubo. auto is 12 minutes, and longer above 100,000 pins.',
       // ipfs-cluster would refuse the word, and the file should still work after a move back to it.
       rare
     ),
@@ -101,13 +81,13 @@ export const rows = {
       'replication_factor_max',
       integer({ least: -1 }),
       -1,
-      'Maximum number of copies of a pin, if there are enough peers; -1 means every peer.'
+      'Maximum number of copies of a pin; -1 means every peer.'
     ),
     disableRepinning: row(
       'disable_repinning',
       flag,
       false,
-      'Do not replace copies that are lost with a peer or keep failing, and do not add copies up to the maximum. The true that ipfs-cluster writes into its files has no effect: use "flotilla config set".'
+      'Do not replace lost copies, or add copies up to the maximum. In a file of ipfs-cluster it has no effect: use "flotilla config set".'
     ),
     monitorPingIntervalMs: row('monitor_ping_interval', duration({ leastMs: 100 }), 15_000, 'Longest time between two health reports.')
   }),
@@ -118,42 +98,19 @@ export const rows = {
         'heartbeat_timeout',
         duration({ leastMs: 100 }),
         1_000,
-        'A voter starts an election after the leader has been silent for one to two times this duration. The same on every peer; "init --profile wan" sets 5s.'
+        'Silence of the leader after which an election begins. Use the same value on every peer.'
       ),
-      trailingLogs: row(
-        'trailing_logs',
-        integer({ least: 1 }),
-        10_240,
-        'Number of log entries that are kept for peers that lag behind. A peer that lags further gets the whole state.'
-      )
+      trailingLogs: row('trailing_logs', integer({ least: 1 }), 10_240, 'Log entries that are kept for peers that lag behind.')
     }),
     etcd: keySection('consensus.etcd', {
-      endpoints: row(
-        'endpoints',
-        endpoints,
-        [],
-        'Addresses of the members of etcd, such as https://10.0.0.1:2379. With them, the peers agree by etcd, and consensus.raft has no effect. The same cluster on every peer.',
-        rare
-      ),
-      prefix: row('prefix', text, 'flotilla/', 'Key prefix of this cluster in etcd. The same on every peer.', rare),
-      caFile: row('ca_file', text, '', 'PEM file of the authority that has signed the certificates of etcd.', rare),
-      certFile: row(
-        'cert_file',
-        text,
-        '',
-        'PEM file of the certificate that this peer shows to etcd. It may be replaced while the peer runs.',
-        rare
-      ),
+      endpoints: row('endpoints', endpoints, [], 'URLs of the members of etcd. With them, etcd replaces Raft.', rare),
+      prefix: row('prefix', text, 'flotilla/', 'Key prefix of this cluster in etcd.', rare),
+      caFile: row('ca_file', text, '', 'PEM file of the certificate authority.', rare),
+      certFile: row('cert_file', text, '', 'PEM file of the client certificate.', rare),
       keyFile: row('key_file', text, '', 'PEM file of the key of that certificate.', rare),
-      user: row('user', text, '', 'User of etcd. Empty if it has no users.', rare),
+      user: row('user', text, '', 'User of etcd.', rare),
       password: row('password', password, null, 'Password of that user.', rare),
-      leaseMs: row(
-        'lease',
-        duration({ leastMs: 2_000 }),
-        10_000,
-        'If the leader is silent for this long, another peer becomes leader. A silent peer keeps its pins.',
-        rare
-      )
+      leaseMs: row('lease', duration({ leastMs: 2_000 }), 10_000, 'Silence of the leader after which another peer leads.', rare)
     })
   },
   api: {
@@ -166,16 +123,16 @@ export const rows = {
         'listen_multiaddress',
         httpAddresses,
         ['/ip4/127.0.0.1/tcp/9095' as Multiaddr],
-        'Addresses of the IPFS proxy, for IPFS tools.'
+        'Addresses of the IPFS proxy.'
       ),
       nodeMultiaddress: row(
         'node_multiaddress',
         httpAddress,
         '/ip4/127.0.0.1/tcp/5001' as Multiaddr,
-        'RPC address of the Kubo behind the IPFS proxy. If only the variable of ipfshttp is set, it also replaces the default that ipfs-cluster has written into the file.',
+        'RPC address of the Kubo behind the IPFS proxy.',
         { shownDefault: 'that of `ipfs_connector.ipfshttp`', inherits: 'ipfs_connector.ipfshttp.node_multiaddress' }
       ),
-      nodeHttps: row('node_https', flag, false, 'Connect to this Kubo over HTTPS. An address that ends with /https does the same.'),
+      nodeHttps: row('node_https', flag, false, 'Connect to that Kubo over HTTPS.'),
       readTimeoutMs: inert('read_timeout', duration(), 0, 'Time limit for reading a request; 0s means none.'),
       readHeaderTimeoutMs: inert('read_header_timeout', duration(), 5_000, 'Time limit for reading the headers of a request.'),
       writeTimeoutMs: inert('write_timeout', duration(), 0, 'Time limit for writing an answer; 0s means none.'),
@@ -192,59 +149,38 @@ export const rows = {
         'http_listen_multiaddress',
         httpAddresses,
         ['/ip4/127.0.0.1/tcp/9098' as Multiaddr],
-        'Addresses of the read-only gateway, which shows content under /ipfs and /ipns to browsers. It is open only if the file has this section, or if a container has one of its variables.'
+        'Addresses of the gateway. It is open only if the file has this section, or a container has one of its variables.'
       ),
       nodeMultiaddress: row(
         'node_multiaddress',
         httpAddresses,
         ['/ip4/127.0.0.1/tcp/8080' as Multiaddr],
-        'Address of the gateway of Kubo: Addresses.Gateway in its configuration. Further addresses, such as those of other members, are used while the first does not answer.'
+        'Addresses.Gateway of Kubo. Further addresses are fallbacks.'
       ),
       pinnedOnly: row(
         'pinned_only',
         orWord(flag, 'auto'),
         'auto',
-        'Serve every block that the cluster has pinned, and nothing else. Holders then keep an index of their blocks. auto is true if the gateway has no passwords, and listens beyond loopback or has a public_url.',
+        'Serve only pinned content. auto is true for a gateway without passwords that listens beyond loopback or has a public_url.',
         rare
       ),
-      cacheBytes: row(
-        'cache_bytes',
-        integer({ least: 0 }),
-        64 << 20,
-        'Memory for small pinned files that are requested repeatedly; 0 turns the cache off.',
-        rare
-      ),
-      publicUrl: row(
-        'public_url',
-        publicOrigin,
-        '',
-        'Address of this gateway that the router gives to clients. If empty, it is the one that the client has used, and shared caches may not keep the answer.'
-      ),
+      cacheBytes: row('cache_bytes', integer({ least: 0 }), 64 << 20, 'Memory for caching small files; 0 turns the cache off.', rare),
+      publicUrl: row('public_url', publicOrigin, '', 'URL of this gateway for its clients, such as https://ipfs.example.net.'),
       routerListsKubos: row(
         'router_lists_kubos',
         flag,
         false,
-        'The router also names the Kubos that hold a CID. By Bitswap they give out every block that they have, pinned or not.'
+        'The router also names the Kubos that hold a CID. They give out every block, pinned or not.'
       ),
-      trustedProxies: row(
-        'trusted_proxies',
-        networks,
-        ['loopback'],
-        'Reverse proxies whose `X-Forwarded-For` names the client. A Unix socket counts as loopback.'
-      ),
+      trustedProxies: row('trusted_proxies', networks, ['loopback'], 'Reverse proxies whose `X-Forwarded-For` names the client.'),
       unlimitedClients: row('unlimited_clients', networks, ['loopback', 'private'], 'Clients to which the next two limits do not apply.'),
       clientRequestsMax: row(
         'client_requests_max',
         integer({ least: 0 }),
         128,
-        'Concurrent requests of one IPv4 address or IPv6 /64; 0 means no limit. Further ones wait for up to 10 s, then get status 429.'
+        'Concurrent requests of one IPv4 address or IPv6 /64; 0 means no limit.'
       ),
-      clientRequestsPerSecond: row(
-        'client_requests_per_second',
-        integer({ least: 0 }),
-        500,
-        'Rate of such a client, after a burst of ten times as many; 0 means no limit. Faster requests wait in the same way.'
-      ),
+      clientRequestsPerSecond: row('client_requests_per_second', integer({ least: 0 }), 500, 'Rate of such a client; 0 means no limit.'),
       sslCertFile: row('ssl_cert_file', text, '', 'Certificate for HTTPS, as in `api.restapi`.'),
       sslKeyFile: row('ssl_key_file', text, '', 'Private key of the certificate.'),
       basicAuthCredentials: row(
@@ -272,19 +208,14 @@ export const rows = {
         'pin_timeout',
         duration({ leastMs: 1_000 }),
         120_000,
-        'A pin that has fetched nothing for this time fails, and is tried again later. After a twelfth of this time, the call to Kubo is repeated.'
+        'A pin that fetches nothing for this time fails, and is tried again later.'
       ),
       unpinTimeoutMs: row('unpin_timeout', duration({ leastMs: 1_000 }), 10_800_000, 'Time limit for unpinning in Kubo.')
     })
   },
   pinTracker: {
     stateless: keySection('pin_tracker.stateless', {
-      concurrentPins: row(
-        'concurrent_pins',
-        integer({ least: 1, most: 1_000 }),
-        10,
-        'Number of new pins that Kubo fetches at the same time, and of large ones; fewer while it answers slowly. Pins that clients wait for, and two of each further owner, run beside them.'
-      ),
+      concurrentPins: row('concurrent_pins', integer({ least: 1, most: 1_000 }), 10, 'Pins that Kubo fetches at the same time.'),
       priorityPinMaxAgeMs: row('priority_pin_max_age', duration(), 86_400_000, 'Pins younger than this are fetched first.'),
       priorityPinMaxRetries: row(
         'priority_pin_max_retries',
@@ -305,7 +236,7 @@ export const rows = {
         'allocate_by',
         placements,
         ['tag:group', 'freespace'],
-        'Tags by which the copies of a pin are spread. With tag:region, tag:zone they go to different regions first, then to different zones. Among equal peers, free space decides; other metrics have no effect.'
+        'Tags by which copies are spread, such as tag:region, tag:zone. Among equal peers, free space decides.'
       )
     })
   },
@@ -320,12 +251,7 @@ export const rows = {
     }),
     tags: keySection('informer.tags', {
       metricTtlMs: inert('metric_ttl', duration({ leastMs: 1_000 }), 30_000, 'How often the tags are reported.'),
-      tags: row(
-        'tags',
-        textMap,
-        { group: 'default' },
-        'Tags of this peer, such as {"region": "eu", "zone": "a"}, for allocator.balanced.allocate_by.'
-      )
+      tags: row('tags', textMap, { group: 'default' }, 'Tags of this peer, such as {"region": "eu"}.')
     })
   },
   observations: {
@@ -356,80 +282,69 @@ export const rows = {
       'store',
       choice('auto', 'rocksdb', 'leveldb'),
       'auto',
-      'Storage engine of a new data folder; auto is RocksDB if it is installed and can be loaded, else LevelDB. An existing folder keeps its engine.'
+      'Storage engine of a new data folder; auto is RocksDB if it is installed.'
     ),
     admission: row(
       'admission',
       choice('secret', 'invitation'),
       'secret',
-      'What a new peer needs to join: only the secret of the cluster, or also an invitation (flotilla peers add). Invitations are required as soon as one running member requires them, or the cluster has made one. Only "flotilla config set" overrides that.'
+      'What a new peer needs to join. After the first invitation, only "flotilla config set" allows the secret alone.'
     ),
     demoteSilentVoters: row(
       'demote_silent_voters',
       flag,
       true,
-      'Whether a voter that has been unreachable for a minute, or for flotilla.repin_delay if that is shorter, loses its vote until it is back, if that lowers the majority and the voter is not in maintenance. Three voters always remain.',
+      'A voter that is unreachable for a minute loses its vote until it is back. Three voters always remain.',
       rare
     ),
-    spreadOlderPins: row(
-      'spread_older_pins',
-      flag,
-      false,
-      'Whether pins that are older than this cluster, as after an import, also move to spread their copies. They may have been placed by hand without a record of that.',
-      rare
-    ),
+    spreadOlderPins: row('spread_older_pins', flag, false, 'Imported pins also move to spread their copies.', rare),
     repinDelayMs: row(
       'repin_delay',
       duration({ leastMs: 1_000 }),
       600_000,
-      'When a peer has been unreachable for this time, pins with too few other copies are copied to other peers.'
+      'Time after which the copies of an unreachable peer are replaced.'
     ),
     unpinDelayMs: row(
       'unpin_delay',
       duration({ leastMs: 0 }),
       0,
-      'The Kubos keep the content of removed and expired pins for this time, safe from garbage collection, so that "flotilla trash restore" brings it back. "flotilla trash empty" ends it earlier.',
+      'Time for which the Kubos keep the content of removed and expired pins.',
       rare
     ),
     autoGc: row(
       'auto_gc',
       orWord(flag, 'marked'),
       false,
-      'Collect garbage in the Kubo of this peer when three quarters of its space are in use. That deletes the blocks that are neither pinned nor in MFS: those stored through this peer after an hour, and those of other programs at once. With marked, only if Datastore.Spec.flotillaAutoGC is true in the configuration of that Kubo.',
+      'When Kubo is three quarters full, delete the blocks that are neither pinned nor in MFS, also those of other programs. With marked, only if Kubo has Datastore.Spec.flotillaAutoGC set to true.',
       rare
     ),
     autoBalance: row(
       'auto_balance',
       orWord(flag, 'if-new'),
       false,
-      'Move copies from a member that pins fill far more than another, as "flotilla peers balance" does. With if-new, only in a cluster that was created with this value. The leader and the member that gives copies both need it.',
+      'Move copies from full members to emptier ones. With if-new, only in a cluster that was created with this value.',
       rare
     ),
     scrubIntervalMs: row(
       'scrub_interval',
       duration({ leastMs: 1_000, mostMs: 400 * 86_400_000 }),
       86_400_000,
-      'Time between the starts of two scrubs, in which a peer hashes all blocks of its copies. A scrub works a tenth of the time, so it may take longer than this.',
+      'How often a peer checks all blocks of its copies.',
       rare
     ),
     massRemovalThreshold: row(
       'mass_removal_threshold',
       integer({ least: -1 }),
       0,
-      'Number of pin requests that one author must remove within an hour to raise the problem mass-removal. 0 is a tenth of the pins, but at least 10 and at most 10,000; -1 switches it off.',
+      'Removals by one author within an hour that raise the problem mass-removal. 0 is a tenth of the pins, from 10 to 10,000; -1 turns it off.',
       rare
     ),
-    followerIntervalMs: row(
-      'follower_interval',
-      duration({ leastMs: 1_000 }),
-      600_000,
-      'How often followers of a published pinset choose their pins. List renewals and block checks scale with it.'
-    ),
+    followerIntervalMs: row('follower_interval', duration({ leastMs: 1_000 }), 600_000, 'How often followers choose their pins.'),
     repinPinsAtOnce: row(
       'repin_pins_at_once',
       orWord(integer({ least: 1, most: 1_000 }), 'auto'),
       'auto',
-      'Number of pins that are copied at the same time to replace lost copies, drain peers or fill new ones. auto is 20, or 4 for each member if that is more, and counts 50 pins of up to 256 KiB as one.'
+      'Pins that a repair or a drain copies at the same time. auto is at least 20.'
     ),
     repinBytesPerSecond: row(
       'repin_bytes_per_second',
@@ -441,111 +356,73 @@ export const rows = {
       'propose_timeout',
       duration({ leastMs: 100 }),
       10_000,
-      'A change fails if a majority of the peers has not stored it within this time.'
+      'A change fails if no majority has stored it within this time.'
     ),
     pinWait: row(
       'pin_wait',
       choice('committed', 'min', 'available', 'all'),
       'min',
-      'When a pin through the IPFS proxy returns: when the change is agreed, when the minimum number of copies is complete, when every available holder has its copy, or when all have. Uploads wait at least for the minimum. "available" also applies to deploys, and to "--wait" and the REST API without a level.'
+      'What a pin at the IPFS proxy waits for: agreement, its minimum of copies, every available holder, or all holders. Uploads wait at least for the minimum.'
     ),
-    keepTrying: row(
-      'keep_trying',
-      flag,
-      false,
-      'Keep a new pin if its client disconnects or times out before it is complete. Kubo would drop it.'
-    ),
-    takeOverPins: row(
-      'take_over_pins',
-      flag,
-      false,
-      'Whether an unpin also removes a pin that Kubo had before the cluster pinned it. Set true if ipfs-cluster made these pins. By default they stay, because another program may need them.'
-    ),
+    keepTrying: row('keep_trying', flag, false, 'Keep a new pin if its client at the IPFS proxy leaves before it is complete.'),
+    takeOverPins: row('take_over_pins', flag, false, 'An unpin also removes a pin that Kubo had before the cluster pinned the CID.'),
     checkKuboDisk: row(
       'check_kubo_disk',
       flag,
       true,
-      'Whether the free space on its disk limits what the Kubo of this peer takes. Set false if its blocks are in S3, or on another disk than `$IPFS_PATH` that the peer cannot see, or if it runs with `--repo-dir`: then only `Datastore.StorageMax` counts.',
+      'Free disk space limits Kubo, beside `Datastore.StorageMax`. Set false if its blocks are in S3 or on a disk that the peer cannot see, or if it runs with `--repo-dir`.',
       rare
     ),
-    pipelineCopies: row(
-      'pipeline_copies',
-      flag,
-      true,
-      'Whether holders pass large content on to each other, an upload already while it arrives, and a small upload is sent while its pin is being agreed. With false, this peer takes part in neither, and its Kubo fetches each pin after it is agreed.',
-      rare
-    ),
+    pipelineCopies: row('pipeline_copies', flag, true, 'Copy an upload while it arrives, and pass large pins from holder to holder.', rare),
     readFromHolders: row(
       'read_from_holders',
       flag,
       true,
-      'Whether a holder answers a read at the IPFS proxy of a pin that this peer does not have, so that the read leaves no copy here. With false, that begins only when this peer is short of space.'
+      'A holder answers reads at the IPFS proxy, so that they leave no copy on this peer.'
     ),
     repositorySums: row(
       'repository_sums',
       choice('all', 'local'),
       'all',
-      'Whether repo stat and repo gc through the IPFS proxy cover the Kubos of all peers, or only the one behind the proxy.'
+      'Whether repo stat and repo gc at the IPFS proxy cover all Kubos, or only one.'
     ),
     doorAccess: row(
       'door_access',
       accessRules,
       null,
-      'Which clients may use which paths of the IPFS proxy, in the form of API.Authorizations of Kubo. Allowed calls have the rights of this peer. With null, Kubo checks the clients itself. A variable has the same JSON.'
+      'Secrets and allowed paths for clients of the IPFS proxy, as in API.Authorizations of Kubo: {"app": {"AuthSecret": "bearer:SECRET", "AllowedPaths": ["/api/v0/add"]}}.'
     ),
     kuboAuthorization: row(
       'kubo_authorization',
       authorization,
       null,
-      'Secret that this peer sends to a Kubo with API.Authorizations: bearer:… or basic:user:password. Clients of the IPFS proxy need a secret of their own, from that Kubo or from flotilla.door_access.'
+      'Secret for a Kubo with API.Authorizations: bearer:… or basic:user:password.'
     ),
-    requireToken: row(
-      'require_token',
-      flag,
-      false,
-      'Whether ports 9094, 9095 and 9097 refuse callers without a token (flotilla token add). Passwords and the secrets of flotilla.door_access still work. If false, a port without passwords refuses only callers from other machines.'
-    ),
+    requireToken: row('require_token', flag, false, 'Ports 9094, 9095 and 9097 require a token or a password, also from this machine.'),
     trustedNetworks: row(
       'trusted_networks',
       networks,
       [],
-      'Networks whose programs may do everything without a login, as those on this machine may, at a port that has no passwords. flotilla.require_token ends that for both.',
+      'Networks whose programs may do everything without a login, unless the port has passwords or tokens are required.',
       rare
     ),
     hostNames: row(
       'host_names',
       hostNames,
       [],
-      'Names under which browsers may use the HTTP ports by plain HTTP, such as peer.example.com. Addresses, local names, names without a dot and the name of this machine are always allowed. Other programs can use any name.'
+      'Public names under which browsers may use the ports by plain HTTP, such as peer.example.com.'
     ),
-    nextSecret: row(
-      'next_secret',
-      secret,
-      null,
-      'Second valid secret, which will replace cluster.secret. "flotilla secret replace" sets and removes it.',
-      { isTemporary: true }
-    ),
-    previousSecret: row(
-      'previous_secret',
-      secret,
-      null,
-      'Second valid secret, which cluster.secret has replaced. "flotilla secret replace" sets and removes it.',
-      { isTemporary: true }
-    ),
-    notifyUrl: row(
-      'notify_url',
-      webhook,
-      null,
-      'Address that gets a JSON message by POST when a problem begins and when it ends. Set it on every peer: one of them sends each message.'
-    ),
+    nextSecret: row('next_secret', secret, null, 'Used by "flotilla secret replace".', { isTemporary: true }),
+    previousSecret: row('previous_secret', secret, null, 'Used by "flotilla secret replace".', { isTemporary: true }),
+    notifyUrl: row('notify_url', webhook, null, 'Webhook that is told when a problem begins and ends. Set it on every peer.'),
     configFormat: row(
       'config_format',
       integer({ least: 1, most: 3 }),
       1,
-      'Format of this file. "flotilla init" writes 3. In format 1, which ipfs-cluster and flotilla 0.6.0 write, a repin_pins_at_once of 20 and a pin_recover_interval of 12m mean auto. So does a pinned_only of false in a file that flotilla has written in format 1 or 2.',
+      'Format of this file; "flotilla init" writes 3. In older formats, the former defaults of repin_pins_at_once, pin_recover_interval and pinned_only mean auto.',
       { inNewFile: 3 }
     ),
-    logLevel: row('log_level', choice('debug', 'info', 'warn', 'error', 'silent'), 'info', 'Lowest level of the lines that are logged.'),
+    logLevel: row('log_level', choice('debug', 'info', 'warn', 'error', 'silent'), 'info', 'Lowest level that is logged.'),
     closeTimeoutMs: row('close_timeout', duration(), 3_000, 'Time limit for running calls when the peer stops.')
   })
 } as const
@@ -595,12 +472,7 @@ function httpServer(address: Multiaddr) {
       4_096,
       'Largest total size of path, query and headers of a request.'
     ),
-    sslCertFile: row(
-      'ssl_cert_file',
-      text,
-      '',
-      'Certificate for HTTPS as PEM, followed by those of its issuers. A relative path begins at the folder of service.json. The file is read again when it changes.'
-    ),
+    sslCertFile: row('ssl_cert_file', text, '', 'PEM file of the certificate for HTTPS, followed by those of its issuers.'),
     sslKeyFile: row('ssl_key_file', text, '', 'Private key of the certificate.'),
     basicAuthCredentials: row(
       'basic_auth_credentials',
@@ -613,7 +485,7 @@ function httpServer(address: Multiaddr) {
       'cors_allowed_origins',
       origins,
       [],
-      'Origins of web pages that may call this API. * names no page: it only lets those read that send a token.'
+      'Origins of web pages that may call this API. With *, any page that sends a token may read.'
     ),
     corsAllowedMethods: row('cors_allowed_methods', methods, ['GET'], 'Methods that these pages may use.'),
     corsAllowedHeaders: row('cors_allowed_headers', texts, [], 'Additional request headers that these pages may send.'),
@@ -624,6 +496,6 @@ function httpServer(address: Multiaddr) {
       'Answer headers that these pages may read.'
     ),
     corsAllowCredentials: row('cors_allow_credentials', flag, true, 'Whether these pages may send passwords.'),
-    corsMaxAgeMs: row('cors_max_age', duration(), 0, 'How long a browser may remember the permission; 0s leaves it to the browser.')
+    corsMaxAgeMs: row('cors_max_age', duration(), 0, 'How long a browser may remember the permission.')
   }
 }

@@ -58,22 +58,22 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
   },
   flotilla_kubo_used_bytes: {
     unit: 'bytes',
-    help: 'Size of the repository of the Kubo of this peer, with garbage, or more if small files use up the blocks or inodes of its disk first; absent while this is unknown',
+    help: 'Space that the Kubo of this peer uses, with garbage; absent while this is unknown',
     read: overview => own(overview)?.usedBytes
   },
   flotilla_kubo_total_bytes: {
     unit: 'bytes',
-    help: 'What the Kubo of this peer may store: Datastore.StorageMax, or less if its disk ends sooner; absent while this is unknown',
+    help: 'Space that the Kubo of this peer may use; absent while this is unknown',
     read: overview => own(overview)?.totalBytes
   },
   flotilla_capacity_fit_bytes: {
     unit: 'bytes',
-    help: 'Estimate of the new content that fits in the cluster with the default number of copies; absent while no free space is known',
+    help: 'New content that fits with the default number of copies; absent while this is unknown',
     read: ({ capacity }) => capacity?.fitBytes
   },
   flotilla_capacity_missing_bytes: {
     unit: 'bytes',
-    help: 'Estimate of the room that the others lack to replace one machine; 0 if they can replace any; absent if unknown, or if no pin could move',
+    help: 'Space that the others lack to replace one machine; absent if unknown, or if no pin could move',
     read: ({ capacity }) => capacity?.missingBytes
   },
   flotilla_has_leader: { unit: '0 or 1', help: 'Whether this peer knows a leader', read: ({ leader }) => Number(leader !== null) },
@@ -90,7 +90,7 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
   },
   flotilla_trash_removals: {
     unit: 'removals',
-    help: 'Removals in the trash; each has the requests that one call or expiry took from one pin',
+    help: 'Removals in the trash',
     read: (_overview, _shortage, trashSize) => trashSize
   },
   flotilla_mass_removed_requests: {
@@ -111,7 +111,7 @@ export const gauges: Readonly<Record<string, GaugeRow>> = {
   },
   flotilla_held_bytes: {
     unit: 'bytes',
-    help: 'Sum of the known sizes of that content in the Kubo of this peer. Shared blocks count for each pin, so less may become free',
+    help: 'Size of the held pins in the Kubo of this peer, at most',
     read: overview => own(overview)?.heldBytes ?? 0
   }
 }
@@ -143,17 +143,17 @@ interface PublicationRow extends Metric {
 export const publicationGauges: Readonly<Record<string, PublicationRow>> = {
   flotilla_followers: {
     unit: 'followers',
-    help: 'Followers of a published pinset whose copies count, because they recently passed a random block check, by the label pinset; absent for 80 seconds after a start',
+    help: 'Followers that recently passed a block check, by the label pinset',
     read: ({ copies }) => (copies.isSettling ? undefined : copies.proven)
   },
   flotilla_followers_pins_alone: {
     unit: 'pins',
-    help: 'Pins of a published pinset of which no follower has a copy, by the label pinset; absent for 80 seconds after a start',
+    help: 'Published pins that no follower has, by the label pinset',
     read: ({ copies }) => (copies.isSettling ? undefined : copies.alone)
   },
   flotilla_followers_report_age_seconds: {
     unit: 'seconds',
-    help: 'Time since the last report of a follower, by the label pinset; absent if there was none since the peer started',
+    help: 'Time since the last report of a follower, by the label pinset',
     read: ({ copies: { reportedAt } }) => (reportedAt === null ? undefined : Math.max(0, Math.round((Date.now() - reportedAt) / 1_000)))
   }
 }

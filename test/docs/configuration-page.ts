@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { configKeys } from '../../cli/config/config.ts'
 import { refused, unusedKeys } from '../../cli/config/foreign.ts'
-import { duration, integer } from '../../cli/config/kinds.ts'
+import { parseConfig } from '../../cli/config/parse.ts'
+import { policySettings } from '../../cli/daemon/policy-settings.ts'
 import { rowsOf } from './table.ts'
 
 type Row = (typeof configKeys)[number]['row']
@@ -15,46 +16,55 @@ const sections = Map.groupBy(
 )
 /** The page explains these once, because several keys have them. */
 const types = {
-  integer: integer(),
-  duration: duration(),
-  address: kindOf('ipfs_connector.ipfshttp.node_multiaddress'),
-  addresses: kindOf('cluster.peer_addresses'),
   sockets: kindOf('api.restapi.http_listen_multiaddress'),
   networks: kindOf('api.gateway.trusted_proxies'),
   secret: kindOf('cluster.secret'),
   users: kindOf('api.restapi.basic_auth_credentials')
 }
 
+const { config } = parseConfig('{"cluster": {"secret": ""}}', { file: 'service.json', variables: {} })
+const settableKeys = Object.values(policySettings(config, {}).keys).map(({ path }) => path.slice(path.lastIndexOf('.') + 1))
+
+const clusterSettings = [
+  '## Settings of the cluster',
+  [
+    '`flotilla config set KEY=VALUE` sets a key for all peers, without a restart. For example, run `flotilla config set unpin_delay=7d`.',
+    'The value overrides every file and variable until `flotilla config unset KEY`. `flotilla config ls` shows the values.'
+  ].join('\n'),
+  `These keys can be set: ${codeList(settableKeys)}.`,
+  'Set both replication factors together. They apply to new pins, and [existing pins](../pinning.md#the-number-of-copies) keep theirs. A new `unpin_delay` applies to later removals.',
+  'A backup has these settings. A restore applies those that the new cluster has not set.',
+  '### If you are locked out',
+  'If tokens are required, and the last one that may administer is lost or has expired:',
+  [
+    '1. On one peer, set the variable `CLUSTER_RESTAPI_BASICAUTHCREDENTIALS=rescue:PASSWORD`, and restart the peer.',
+    '2. There, run `env -u FLOTILLA_TOKEN -u FLOTILLA_TOKEN_FILE FLOTILLA_BASIC_AUTH=rescue:PASSWORD flotilla token add NAME --may administer`.',
+    '3. Remove the variable, and restart the peer.'
+  ].join('\n')
+]
+
 export function configurationPage(): string {
   return `${[
     '# Configuration',
     [
-      'A peer reads `service.json` in its folder: `$FLOTILLA_PATH`, else `$IPFS_CLUSTER_PATH`, else `~/.flotilla`.',
-      '`flotilla init` writes the file. Every key may be left out.',
-      'Keys, defaults and variables are those of ipfs-cluster 1.1.6, and the section `flotilla` is added.'
+      'A peer reads `service.json` in its folder: `$FLOTILLA_PATH`, else `$IPFS_CLUSTER_PATH`, else `~/.flotilla`. After `flotilla install`, the folder is `/var/lib/flotilla`, and variables go into `/etc/flotilla.env`.',
+      'A change needs a restart, unless you [set it for the cluster](#settings-of-the-cluster).'
     ].join('\n'),
     '## Rules for the file',
     [
-      '- `null`, `""` and 0 select the default wherever they do in ipfs-cluster.',
-      '- Durations may use days, as in `7d`. They are capped at 24 days, with a warning; the scrub interval at 400.',
-      '- A path may begin with `~`. A list with one item may be written without brackets.',
-      '- If the file has a section `api`, only the ports that this section contains are opened.',
-      '- An unknown key or an invalid value is an error. A likely mistake, such as a password in quotes, is logged as a warning.',
-      '- After the signal `SIGUSR2` a running peer reads `heartbeat_timeout`, `propose_timeout` and `log_level` again. All other keys need a restart, unless they are [set for the whole cluster](cluster-settings.md).'
+      '- Every key but `cluster.secret` may be left out. An unknown key or an invalid value is an error.',
+      '- A key such as `cluster.peername` is written as `{"cluster": {"peername": "peer-0"}}`.',
+      '- Durations look like `30s`, `1h30m` or `7d`. They are capped at 24 days, and the scrub interval at 400.',
+      '- If the file has a section `api`, only the ports in that section are opened.'
     ].join('\n'),
     '## Rules for variables',
     [
       '- A variable overrides the file.',
-      '- An empty variable empties a text, a list or a map. For passwords it is an error, and for other types it is ignored.',
-      '- `null`, `[]` and `{}` are empty values too.',
-      '- `flotilla init` refuses an empty `CLUSTER_SECRET`. With `null`, any peer can join the cluster.',
-      '- Quotes around the whole value, line ends and a byte-order mark are ignored.',
-      '- Items of a list are separated by commas, blanks, semicolons or line ends. Pairs are written as `name:value,name2:value2`. The JSON of the file works too.',
-      '- Passwords keep their blanks, quotes and semicolons. Users are separated by commas or line ends.',
-      '- To read a value from a file, such as a Docker secret, append `_FILE`: `CLUSTER_SECRET_FILE`.',
-      '- `CLUSTER_ID` and `CLUSTER_PRIVATEKEY` override `identity.json`. Set both or none.',
-      '- An unknown variable `CLUSTER_*` causes a warning, not an error, because another program may use it.'
+      '- Write a list as `a,b`, and pairs as `name:value,name2:value2`. JSON works too.',
+      '- To read a value from a file, append `_FILE`, as in `CLUSTER_SECRET_FILE`.',
+      '- `CLUSTER_ID` and `CLUSTER_PRIVATEKEY` together override `identity.json`.'
     ].join('\n'),
+    ...clusterSettings,
     '## Types',
     'A key has the type of its default, unless its row names one.',
     rowsOf(
@@ -63,11 +73,10 @@ export function configurationPage(): string {
     ),
     ...[...sections].map(([section, own]) => `## ${section}\n\n${section === 'api.pinsvcapi' ? pinningServiceKeys(own) : table(own)}`),
     '## Keys of ipfs-cluster without effect',
-    'A file from any version since 0.4 is accepted. If you have changed one of these keys, a warning names it.',
-    reasonTable(unusedKeys),
-    `These are validated, but have no effect either: ${codeList(rows.filter(row => row.isInert).map(row => row.path))}.`,
+    'These keys are accepted. If you have changed one, a warning in the log names it.',
+    `${codeList([...Object.keys(unusedKeys), ...rows.filter(row => row.isInert).map(row => row.path)].toSorted())}.`,
     '## Keys of ipfs-cluster that are refused',
-    'These keys protect something in a way that flotilla does not. A peer refuses to start if the file or a variable enables one.',
+    'A peer does not start if one of these keys is in use.',
     reasonTable(refused)
   ].join('\n\n')}\n`
 }
@@ -94,16 +103,16 @@ function reasonTable(keys: Readonly<Record<string, { readonly because: string }>
   )
 }
 
-/** Adds the type, unless the default shows it. */
+/** Adds the type if the default does not show it. Ranges are left to the error for a wrong value. */
 function helpOf(row: Row): string {
   const type = typeOf(row)
-  return ['text', 'a list of texts', 'true or false', 'duration'].includes(type) ? row.help : `${row.help} Type: ${type}.`
+  if (type in types) return `${row.help} Type: ${type}.`
+  return /^(one of|true or false, or)/.test(type) ? `${row.help} Values: ${type.replace('one of ', '')}.` : row.help
 }
 
-/** A type that the page has explained is only named, followed by its range if it has one. */
+/** A type that the page has explained is only named. */
 function typeOf({ kind }: Row): string {
-  const [name, type] = Object.entries(types).find(([, { expected }]) => kind.expected.startsWith(expected)) ?? []
-  return type === undefined ? kind.expected : `${name}${kind.expected.slice(type.expected.length)}`
+  return Object.entries(types).find(([, { expected }]) => kind.expected === expected)?.[0] ?? kind.expected
 }
 
 function defaultOf(row: Row): string {

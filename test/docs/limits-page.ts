@@ -13,7 +13,6 @@ import { operationBytesMax } from '../../cluster/state/state-machine.ts'
 import { limits as gatewayLimits } from '../../proxy/gateway/server.ts'
 import { idleTimeoutMs } from '../../proxy/gateway/silence.ts'
 import { requestsMax, stallMs, waitMs } from '../../proxy/gateway/slots.ts'
-import { catchUpMs } from '../../proxy/gateway/versions.ts'
 import { bodyMaxBytes, graceBytes } from '../../proxy/http/api-server.ts'
 import { bodyBytesMax as argumentsBytesMax } from '../../proxy/kubo/commands/arguments.ts'
 import { nameBytesMax } from '../../proxy/kubo/commands/context.ts'
@@ -36,16 +35,12 @@ const seconds = (ms: number) => `${ms / 1_000} s`
 
 const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['head of a REST request', kib(defaultOf('api.restapi.max_header_bytes') + graceBytes)],
-  ['body of a REST request', kib(bodyMaxBytes)],
   ['pin that a client of the pinning service', kib(bodyMaxBytes)],
   ['requests of one owner for one CID', `${kib(ownerBytesMax)}, or a few hundred`],
-  [
-    'requests of all owners for one CID',
-    `${pinBytesMax >> 20} MiB. Above half of that, an owner gets 512 bytes, so a thousand owners always fit`
-  ],
+  ['requests of all owners for one CID', `${pinBytesMax >> 20} MiB; a thousand owners always fit`],
   [
     'removals in the trash',
-    `${trashKeepMs / 86_400_000} days, and ${trashRowsMax.toLocaleString('en')}, or ten times as many from the last day; those whose content is held stay longer, and do not count`
+    `${trashKeepMs / 86_400_000} days and ${trashRowsMax.toLocaleString('en')} entries, or ten times as many from the last day`
   ],
   ['deny rules', `${denyRulesMax.toLocaleString('en')}, each with a reason of ${denyReasonMax} characters`],
   [
@@ -56,12 +51,9 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['removals whose content is held', heldRowsMax.toLocaleString('en')],
   ['results of the pinning service', `${pageLimits.countedMax}, or ${pageLimits.beyondMax} beyond the page`],
   ['filter in the body', `${mib(trashFilterBytesMax)}, or about 200,000 CIDs or entries`],
-  ['its recent uploads', `${unpinnedQuotasMax} times the quota; the allowance refills by one quota in ${leakMs / 60_000} minutes`],
+  ['recent uploads', `${unpinnedQuotasMax} times its quota; that refills by one quota in ${leakMs / 60_000} minutes`],
   ['line of an import', mib(lineBytesMax)],
-  [
-    'body of `POST /pins/changes`',
-    `${mib(readAheadLimits.bytesMax)}, which is about 900,000 unpins; ${mib(readAheadLimits.totalBytesMax)} of all calls`
-  ],
+  ['body of `POST /pins/changes`', `${mib(readAheadLimits.bytesMax)}, or about 900,000 unpins`],
   ['pin, with its name', mib(operationBytesMax)],
   ['head of a request to the IPFS proxy', mib(headBytesMax)],
   ['name of a pin through', `${nameBytesMax} bytes`],
@@ -75,7 +67,6 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['how long a reader of the gateway', seconds(stallMs)],
   ['connections to the gateway', `${gatewayLimits.connectionsMax}`],
   ['silence of Kubo', seconds(idleTimeoutMs)],
-  ['how long the gateway waits for a version', seconds(catchUpMs)],
   ['arguments in the body', mib(argumentsBytesMax)],
   ['pins that one `pin add --wait`', `${awaitedMax}`],
   ['lists at a time', `${listLimits.activeMax}`],
@@ -83,8 +74,6 @@ const rows: readonly (readonly [beginning: string, value: string])[] = [
   ['how long a client may stall', seconds(listLimits.stallTimeoutMs)],
   ['how long a reader of `GET', seconds(defaultStallTimeoutMs)],
   ['changes that wait', `${windowMax}`],
-  ['until the head of a REST request', seconds(defaultOf('api.restapi.read_header_timeout'))],
-  ['a REST connection', seconds(defaultOf('api.restapi.idle_timeout'))],
   ['how long an upload waits', seconds(defaultOf('ipfs_connector.ipfshttp.pin_timeout'))],
   ['until the size of a repository', seconds(sizeMs)]
 ]

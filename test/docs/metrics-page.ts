@@ -17,8 +17,7 @@ export function metricsPage(): string {
   return `${[
     '# Metrics for Prometheus',
     [
-      'Set `observations.metrics.enable_stats` to `true`, and a peer serves its metrics at `http://127.0.0.1:8888/metrics`.',
-      'The address is [`observations.metrics.prometheus_endpoint`](configuration.md#observationsmetrics).',
+      'A peer serves these at `http://127.0.0.1:8888/metrics` once you [turn them on](../monitoring.md#with-prometheus-and-grafana).',
       'Names that begin with `ipfscluster_` are those of ipfs-cluster, so its dashboards work.'
     ].join('\n'),
     '## Gauges',
@@ -31,8 +30,7 @@ export function metricsPage(): string {
     ),
     '### Problems',
     [
-      `\`${problemGauge.name}\` and \`${problemAges.name}\` identify each problem of \`flotilla health\` by the label \`code\`, which never changes.`,
-      'The label `severity` is `critical` if a person has to act, `warning` if the cluster repairs it, and `info` if it can wait.',
+      'Each problem of `flotilla health` has a `code`, which never changes. The label `severity` is `critical` if you must act, `warning` if the cluster repairs the problem, and `info` if it can wait.',
       `Each code has [an alert](../production/flotilla.rules.yml) named after it, such as \`${alertNameOf('kubo-full')}\`.`
     ].join('\n'),
     rowsOf(
@@ -40,36 +38,32 @@ export function metricsPage(): string {
       problemCodes.map(code => [`\`${code}\``, problemTitles[code]])
     ),
     '## Counters',
-    'They begin at 0 when the peer starts.',
     rowsOf(
-      ['metric', 'unit', 'labels', 'meaning'],
+      ['metric', 'unit', 'meaning'],
       [
-        ...Object.entries(pinCounters).map(([name, { unit, help }]) => [`\`${name}\``, unit, '', help]),
-        ...Object.entries({ [copiedBytesCounter.name]: copiedBytesCounter, ...clientCounters }).map(([name, { unit, help, labels }]) => [
+        ...Object.entries(pinCounters).map(([name, { unit, help }]) => [`\`${name}\``, unit, help]),
+        ...Object.entries({ [copiedBytesCounter.name]: copiedBytesCounter, ...clientCounters }).map(([name, metric]) => [
           `\`${name}\``,
-          unit,
-          labelsOf(labels),
-          help
+          metric.unit,
+          meaningOf(metric)
         ])
       ]
     ),
     '## Consensus, process and workers',
     typedRows(internalMetrics),
     '## The gateway',
-    'A peer has these if its [gateway](gateway.md) is open. Calls of followers, and requests without the right password, are not counted.',
+    'A peer has these if its [gateway](gateway.md) is open.',
     typedRows(gatewayMetrics)
   ].join('\n\n')}\n`
 }
 
 function typedRows(metrics: typeof internalMetrics): string {
   return rowsOf(
-    ['metric', 'type', 'labels', 'meaning'],
-    Object.entries(metrics).map(([name, { kind, help, labels }]) => [`\`${name}\``, kind, labelsOf(labels), help])
+    ['metric', 'type', 'meaning'],
+    Object.entries(metrics).map(([name, metric]) => [`\`${name}\``, metric.kind, meaningOf(metric)])
   )
 }
 
-function labelsOf(labels: Readonly<Record<string, string>>): string {
-  return Object.entries(labels)
-    .map(([label, values]) => `\`${label}\`: ${values}`)
-    .join('; ')
+function meaningOf({ help, labels }: { readonly help: string; readonly labels: Readonly<Record<string, string>> }): string {
+  return [help, ...Object.entries(labels).map(([label, values]) => `Label \`${label}\`: ${values}`)].join('. ')
 }
