@@ -77,7 +77,7 @@ export function ipfsProxyPage(): string {
         ['it cannot be resolved, or is refused', 'are not changed'],
         [
           'it gets no copies, or the client leaves',
-          'are rolled back in `pin/add`. Those of an upload may become pins, although the answer has not named them.'
+          'are rolled back in `pin/add`. Those of an upload may become pins, although the answer does not list them.'
         ],
         ['the peer stops, or the majority is lost', 'may stay pinned']
       ]

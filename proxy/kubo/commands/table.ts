@@ -128,7 +128,7 @@ export const table: Readonly<Record<string, Command>> = {
   add: {
     right: 'pin',
     isAllowedWithPrefix: true,
-    does: 'Pins each root in the cluster, and names it once it has its copies. It also takes [options of ipfs-cluster](../coming-from-ipfs-cluster.md#the-ipfs-proxy). With `only-hash` or `pin=false`, the call passes to this Kubo.',
+    does: 'Pins each root in the cluster, and reports its CID once it has its copies. It also takes [options of ipfs-cluster](../coming-from-ipfs-cluster.md#the-ipfs-proxy). With `only-hash` or `pin=false`, the call passes to this Kubo.',
     options: { 'only-hash': ['flag', 'n'], pin: ['flag'], 'pin-name': ['text'], silent: ['flag'], 'wrap-with-directory': ['flag', 'w'] },
     isForCluster: call => !call.flag('only-hash', false) && call.flag('pin', true),
     arguments: 'files',
