@@ -71,15 +71,14 @@ export class ImportedBlocks {
 
   #readContent(bytes: Buffer): void {
     const archive = this.#current
-    if (archive === undefined || (!this.#isListed && archive.reader.roots !== undefined)) return
+    if (archive === undefined) return
     archive.reader.read(bytes, archive.offset, ({ cid }) => this.#addBlock(cid))
     archive.offset += bytes.length
     this.#isMalformed ||= archive.reader.isMalformed
   }
 
   #addBlock(cid: Cid): void {
-    if (!this.#isListed) return
-    this.#blocks.push(cid)
+    if (this.#isListed) this.#blocks.push(cid)
     if (partsOf(cid).codec === dagPbCodec) this.#leases.onUploaded(cid)
   }
 

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
 import { test } from 'node:test'
 import { ImportedBlocks } from '../../../../proxy/kubo/leases/imported-blocks.ts'
+import { leasedBlocksMax } from '../../../../src/api/leases.ts'
+import { blockCidOf, dagPbCodec, withCodec } from '../../../../src/blocks/cids.ts'
+import { sectionHead } from '../../../../src/blocks/sections.ts'
 import { archiveOf } from '../../../support/archives.ts'
 import { testCid } from '../../../support/cids.ts'
 import { boundary, multipart } from '../../../support/http-bytes.ts'
@@ -29,4 +33,16 @@ test('an archive of a few bytes has no root', () => {
 
 test('a file whose header cannot be read may have any roots', () => {
   assert.equal(rootsOf(multipart({ content: 'no archive' })), undefined)
+})
+
+test('every file of an archive counts as uploaded, also beyond the blocks that a lease can list', () => {
+  const blocks = Array.from({ length: leasedBlocksMax + 3_000 }, (_, number) => {
+    const bytes = Buffer.from(String(number))
+    return { cid: blockCidOf(withCodec(dagPbCodec, Uint8Array.of(0x12, 32, ...hash('sha256', bytes, 'buffer')))), bytes }
+  })
+  const body = multipart({ content: Buffer.concat([archiveOf(testCid(1)), ...blocks.flatMap(block => [sectionHead(block), block.bytes])]) })
+  const uploaded = new Set()
+  const form = new ImportedBlocks(boundary, { onUploaded: cid => uploaded.add(cid) })
+  for (let at = 0; at < body.length; at += 1 << 16) form.read(body.subarray(at, at + (1 << 16)))
+  assert.equal(blocks.filter(({ cid }) => !uploaded.has(cid)).length, 0)
 })
