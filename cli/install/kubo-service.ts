@@ -116,7 +116,8 @@ async function storageStep(machine: Machine, folder: string): Promise<Step> {
   return {
     text: `Keep up to ${sizeOrDash(megabytes * 1e6)} of content in ${folder}`,
     async apply() {
-      await mkdir(folder, { recursive: true, mode: 0o700 })
+      // The peer runs as another user, and measures the blocks. Kubo itself hides its keys from others.
+      await mkdir(folder, { recursive: true, mode: 0o755 })
       await machine.run(['chown', 'ipfs:', folder])
       await writeUnitFile(dropInOf(machine), `${dropIn.join('\n')}\n`)
     }

@@ -9,6 +9,7 @@ import {
   readFileSync,
   realpathSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync
 } from 'node:fs'
@@ -85,6 +86,7 @@ test('a first installation admits by invitation, sizes its content folder, and l
   assert.match(machine.read('/etc/systemd/system/ipfs.service.d/content.conf'), /RequiresMountsFor=\S+mnt\/ipfs.*STORAGE_MAX=\d{3,}MB/s)
   assert.deepEqual(await machine.install(), [])
   assert.deepEqual((await machine.plan()).services, ['ipfs', 'flotilla'])
+  assert.equal(statSync(content).mode & 0o005, 0o005 & ~process.umask(), 'the user of the peer can enter the folder')
   await assert.rejects(machine.plan({ content: `${content}2` }), /the content is in/)
   await assert.rejects(machine.plan({ invitation }), /another cluster/)
 })
