@@ -45,9 +45,7 @@ export async function namedCid(pins: NamedPins, text: string): Promise<Cid> {
 
 /** As `typedTarget`, and also a name with a path below it. @throws ClusterError `invalid`, `refused` */
 export async function namedTarget(pins: NamedPins, text: string): Promise<Cid | IpfsPath> {
-  if (!isName(text)) return typedTarget(text)
-  const { root, segments } = await namedContent(pins, text)
-  return segments.length === 0 ? root : typedTarget(`/ipfs/${root}/${segments.join('/')}`)
+  return isName(text) ? targetOf(await namedContent(pins, text)) : typedTarget(text)
 }
 
 /** A name may have slashes too, so the longest one counts. @throws ClusterError `invalid`, `refused` */
@@ -70,10 +68,28 @@ export async function namedContent(pins: NamedPins, text: string): Promise<Conte
 
 /** The version for a removal, which must not guess. @throws ClusterError `refused` with the choices if a name has several */
 export async function onlyVersion(api: Pick<ClusterApi, 'allocations'>, text: string): Promise<Version> {
-  // A peer that lags behind may know only one of the versions.
-  const pins: NamedPins = { allocations: filter => api.allocations({ ...filter, consistency: 'linearizable' }) }
+  const pins = currentPins(api)
   const { name, version, hasOlder } = (await versionNamed(pins, text)) ?? noPin(text)
-  if (!hasOlder) return version
+  return hasOlder ? refuseChoice(pins, name) : version
+}
+
+/** As {@link onlyVersion}, and also with a path below the name. */
+export async function onlyTarget(api: Pick<ClusterApi, 'allocations'>, text: string): Promise<Cid | IpfsPath> {
+  const pins = currentPins(api)
+  const content = await namedContent(pins, text)
+  return content.hasOlder ? refuseChoice(pins, content.name ?? text) : targetOf(content)
+}
+
+function targetOf({ root, segments }: Content): Cid | IpfsPath {
+  return segments.length === 0 ? root : typedTarget(`/ipfs/${root}/${segments.join('/')}`)
+}
+
+/** A peer that lags behind may know only one of the versions. */
+function currentPins(api: Pick<ClusterApi, 'allocations'>): NamedPins {
+  return { allocations: filter => api.allocations({ ...filter, consistency: 'linearizable' }) }
+}
+
+async function refuseChoice(pins: NamedPins, name: string): Promise<never> {
   const oldest = await Array.fromAsync(pins.allocations({ name, order: 'oldest', limit: choicesMax + 1 }))
   const choices = oldest.slice(0, choicesMax).map(({ timestamp }, at) => `${shellWord(`${name}@${at + 1}`)} (${formatUtc(timestamp)})`)
   const more = oldest.length > choicesMax ? `, or another of "flotilla ls --versions ${shellWord(name)}"` : ''

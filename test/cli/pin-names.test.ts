@@ -1,7 +1,7 @@
 /** A name in the place of a CID, and the versions of a name. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isName, namedContent } from '../../cli/pin-names.ts'
+import { isName, namedContent, onlyTarget } from '../../cli/pin-names.ts'
 import { testCid } from '../support/cids.ts'
 import { runner } from '../support/command.ts'
 import { openTestServer } from '../support/rest.ts'
@@ -64,6 +64,8 @@ test('an ambiguous removal is refused with the choices, before anything is remov
     const { code, err } = await run(...command.split(' '), 'other', 'letters')
     assert.deepEqual([code, err], [1, `flotilla: several pins are named "letters", so nothing was done: ${choices}\n`])
   }
+  assert.match((await run('deny', 'add', '--yes', 'letters/may.pdf')).err, /several pins are named "letters"/)
+  assert.equal(await onlyTarget(cluster, 'letters@1/may.pdf'), `/ipfs/${second}/may.pdf`)
   assert.equal((await cluster.pinset()).size, 3)
 
   assert.equal((await run('pin', 'rm', 'letters@1')).out, `${second}  unpinned\n`)

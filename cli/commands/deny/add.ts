@@ -15,7 +15,7 @@ import { type InputItems, inputItems } from '../../input-items.ts'
 import { parseDurationOption } from '../../option-values.ts'
 import { formatUtc, incompleteExitCode, noteLine, Progress, printJson, printLine, printLines, roughly, tableOf } from '../../output.ts'
 import { peerCommand } from '../../peer-command.ts'
-import { isName, onlyVersion } from '../../pin-names.ts'
+import { isName, onlyTarget } from '../../pin-names.ts'
 import { awaitRemoval, RemovalReport } from './removal.ts'
 
 export const targetsOption = { type: 'string', array: true } as const
@@ -88,9 +88,7 @@ export const denyAddCommand = peerCommand({
 /** @param client looks up the names of pins. Without it, a name is refused */
 export function reportedTargets(args: readonly string[], client?: FlotillaClient): Promise<InputItems<Cid | IpfsPath>> {
   const parseArgument = async (text: string): Promise<Cid | IpfsPath> =>
-    client && isName(text) && tryParse(() => reportedTarget(text)) === undefined
-      ? (await onlyVersion(client, text)).cid
-      : reportedTarget(text)
+    client && isName(text) && tryParse(() => reportedTarget(text)) === undefined ? onlyTarget(client, text) : reportedTarget(text)
   return inputItems(args, { parseArgument, parseList: bytes => targetsInFile(bytes, listedTarget, listAdvice) })
 }
 
