@@ -303,7 +303,7 @@ suite('two token owners who pin the same CID', () => {
     await api.pin(testCid(11))
     await api.pin(testCid(12))
     await api.pin(testCid(12), { name: 'again' })
-    await assert.rejects(api.pin(testCid(13)), /allows 2 pins, and there are 2/)
+    await assert.rejects(api.pin(testCid(13)), /allows 2 pins, and has 2/)
     await api.unpin(testCid(11))
     await assert.rejects(api.pin(testCid(14)), /allows 2\.5 kB, and its pins have 1\.0 kB, and this one has 1\.6 kB: remove some/)
     await assert.rejects(api.pin(testCid(15)), /this one has 2\.5 kB: ask for a higher limit/)

@@ -10,6 +10,7 @@ import { type ClusterError, refused } from '../../../src/errors.ts'
 import type { Clock } from '../../../src/runtime/clock.ts'
 import { type Abortable, deadline } from '../../../src/runtime/lifetime.ts'
 import { Mutexes } from '../../../src/runtime/mutexes.ts'
+import { counted } from '../../../src/text/counted.ts'
 import { formatSize } from '../../../src/text/size.ts'
 import type { Cid } from '../../../src/types.ts'
 import type { Sizes } from '../../copies/sizes.ts'
@@ -180,7 +181,7 @@ function refusalOf(
   const shown = (unit: keyof Counts, format: (count: number) => string) =>
     `${format(used[unit])}${rest[unit] < used[unit] ? ` (${format(rest[unit])} without what this one replaces)` : ''}`
   if (pinsMax !== null && rest.pins >= pinsMax)
-    return refused(`the token ${name} allows ${pinsMax} pins, and there are ${shown('pins', String)}: ${remedy}`)
+    return refused(`the token ${name} allows ${counted(pinsMax, 'pin')}, and has ${shown('pins', String)}: ${remedy}`)
   if (bytesMax === null || (rest.bytes < bytesMax && rest.bytes + (size ?? 0) <= bytesMax)) return undefined
   const more = size === null ? '' : `, and this one has ${formatSize(size)}`
   const way = (size ?? 0) > bytesMax ? 'ask for a higher limit' : remedy

@@ -198,7 +198,7 @@ test('a quota ends a batch at its limit, and the share of another owner stays', 
   await cluster.pin(cids[3] as Cid, { name: 'of the operator' })
   await using kubo = await ScriptedKubo.start()
   await using proxy = await openTestIpfsProxy(cluster, kubo)
-  assert.match((await call(proxy, `pin/add?${args(cids)}`, { headers })).text, /allows 20 pins, and there are 20/)
+  assert.match((await call(proxy, `pin/add?${args(cids)}`, { headers })).text, /allows 20 pins, and has 20/)
   assert.deepEqual(await pinned(cluster), new Set(cids.slice(0, 20)))
   assert.equal((await call(proxy, `pin/rm?${args(cids.slice(0, 20))}`, { headers })).status, 200)
   assert.deepEqual(
