@@ -67,7 +67,7 @@ export function addUploads(
             cids.map(cid => ({ cid, root: cid })),
             { first: options.holder, signal }
           )
-        const expand: Expand = delta => (version ? version.expand(delta) : expandDelta(delta, read))
+        const expand: Expand = delta => (version ? version.expand(delta) : expandDelta(delta, read, { isLocal: !options.holder }))
         const lines = body.headers['content-type']?.startsWith(deltaType) ? uploadDelta(upload, call, expand) : upload(call)
         const answered = sendAdded(reply, lines, { ...options, ...settings })
         running.add(answered)

@@ -16,18 +16,27 @@ export const batchBlocks = 32
 const batchBytes = 1 << 20
 const batchPartsMax = 1_000
 const largeBytes = 128 << 10
+/** So few blocks are read one by one. For large ones that costs Kubo less than an export, which it sends in pieces of 4 KiB. */
+const largeBatchBlocks = 8
 
-/** Kubo gets each batch while the next is read. @throws ClusterError `invalid`, and as `read` */
-export async function* expandDelta(delta: AsyncIterable<DeltaPart>, read: ReadBatch): AsyncIterable<Buffer> {
+/**
+ * Kubo gets each batch while the next is read.
+ * @param options.isLocal the blocks are in this peer's Kubo, so a further read costs no round trip
+ * @throws ClusterError `invalid`, and as `read`
+ */
+export async function* expandDelta(delta: AsyncIterable<DeltaPart>, read: ReadBatch, { isLocal = false } = {}): AsyncIterable<Buffer> {
+  let blocksMax = batchBlocks
   const expand = async (parts: readonly DeltaPart[]): Promise<readonly Buffer[]> => {
     const bytesOf = await read(parts.filter(part => typeof part === 'string'))
     const pieces = parts.map(part => (typeof part === 'string' ? contentOf(part, bytesOf(part)) : part))
+    const hasLarge = pieces.some(({ length }) => length >= largeBytes)
+    blocksMax = isLocal && hasLarge ? largeBatchBlocks : batchBlocks
     // Joining small pieces saves writes, and joining large ones would only copy them.
-    if (pieces.every(({ length }) => length < largeBytes)) return [Buffer.concat(pieces)]
+    if (!hasLarge) return [Buffer.concat(pieces)]
     return pieces.map(({ buffer, byteOffset, length }) => Buffer.from(buffer, byteOffset, length))
   }
   let before: readonly Buffer[] | Promise<readonly Buffer[]> = []
-  for await (const parts of batchesOf(delta)) {
+  for await (const parts of batchesOf(delta, () => blocksMax)) {
     const next = expand(parts)
     // It is awaited in its turn.
     next.catch(() => {})
@@ -72,14 +81,14 @@ function contentOf(cid: Cid, block: Uint8Array): Uint8Array {
   return content
 }
 
-async function* batchesOf(parts: AsyncIterable<DeltaPart>): AsyncIterable<readonly DeltaPart[]> {
+async function* batchesOf(parts: AsyncIterable<DeltaPart>, blocksMax: () => number): AsyncIterable<readonly DeltaPart[]> {
   const batch: DeltaPart[] = []
   let [blocks, bytes] = [0, 0]
   for await (const part of parts) {
     batch.push(part)
     if (typeof part === 'string') blocks++
     else bytes += part.length
-    if (blocks < batchBlocks && bytes < batchBytes && batch.length < batchPartsMax) continue
+    if (blocks < blocksMax() && bytes < batchBytes && batch.length < batchPartsMax) continue
     yield batch.splice(0)
     blocks = bytes = 0
   }

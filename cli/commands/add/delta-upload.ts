@@ -51,11 +51,15 @@ export class DeltaUpload {
   #isMostlyHeld = false
   readonly #parts: DeltaParts
   readonly #format: LeafFormat
+  /** One for all pieces, because each cutter has a buffer of a whole chunk. */
+  readonly #cutter: LeafCutter
+  #lastLeaf: Cid | undefined
 
   private constructor(parts: DeltaParts, format: LeafFormat, holder: PeerId | undefined) {
     this.#parts = parts
     this.#format = format
     this.#holder = holder
+    this.#cutter = new LeafCutter({ chunkBytes: format.chunkBytes, kind: format.kind }, ({ cid }) => (this.#lastLeaf = cid))
   }
 
   /**
@@ -144,9 +148,9 @@ export class DeltaUpload {
 
   #cidOf({ buffer, byteOffset, length }: Uint8Array): Cid | undefined {
     if (length < askedBytesMin) return undefined
-    let cid: Cid | undefined
-    new LeafCutter({ ...this.#format, chunkBytes: length }, leaf => (cid = leaf.cid)).read(Buffer.from(buffer, byteOffset, length), 0)
-    return cid
+    this.#cutter.read(Buffer.from(buffer, byteOffset, length), 0)
+    this.#cutter.endChunk()
+    return this.#lastLeaf
   }
 
   async #known(cids: readonly Cid[]): Promise<ReadonlySet<Cid>> {
