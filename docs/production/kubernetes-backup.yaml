@@ -24,7 +24,7 @@ spec:
             - { name: tmp, emptyDir: {} }
           containers:
             - name: backup
-              image: registry.example.com/flotilla:0.8.0
+              image: registry.example.com/flotilla:0.9.0
               securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
               # Each command runs whatever became of the one before, and fails the job if it fails. Remove the prune if the target is append-only.
               command:

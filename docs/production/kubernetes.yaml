@@ -153,7 +153,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
       containers:
         - name: flotilla
-          image: registry.example.com/flotilla:0.8.0
+          image: registry.example.com/flotilla:0.9.0
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           # The service goes on sending new connections to a stopping pod for a moment.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
