@@ -160,7 +160,10 @@ export class ExportImport {
   /** @param unstated for each pin, the fields that neither its line nor an option states */
   async #importBatch(batch: readonly Pin[], unstated: readonly Pin['unstated'][], options: MergeOptions): Promise<Tally> {
     const candidates = this.#parts.candidates()
-    const pins = batch.map(pin => this.#withFactors(pin, options.factors))
+    // Without a time, a new pin would count as the oldest version of its name.
+    const timestamp = this.#parts.clock.wallMs()
+    const dated = batch.map((pin, at) => (unstated[at]?.includes('timestamp') ? { ...pin, timestamp } : pin))
+    const pins = dated.map(pin => this.#withFactors(pin, options.factors))
     // A full cluster has no place for a new pin, but existing ones keep their holders.
     const existing = ({ cid, replicationMax }: Pin) => (replicationMax === -1 ? undefined : this.#parts.pinset.get(cid))
     const present = candidates.some(canTake) ? [] : await Promise.all(pins.map(existing))

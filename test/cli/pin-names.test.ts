@@ -1,5 +1,8 @@
 /** A name in the place of a CID, and the versions of a name. */
 import assert from 'node:assert/strict'
+import { mkdtempDisposable, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { isName, namedContent, onlyTarget } from '../../cli/pin-names.ts'
 import { testCid } from '../support/cids.ts'
@@ -52,6 +55,22 @@ test('the commands that take a CID take a name', async () => {
   assert.equal(JSON.parse((await run('pin', 'update', 'letters', third, '--json')).out).pin_update, first)
   for (const filter of [[], ['--name', 'letters']])
     assert.match((await run('pin', 'ls', '--meta', 'shelf=12', ...filter)).out, new RegExp(`^${second} .*\n$`))
+})
+
+test('a pin from a table is dated by its import, so it is the newest version, and a repeated import keeps that date', async () => {
+  const cluster = await withVersions()
+  await using server = await openTestServer(cluster)
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'table-'))
+  const table = join(folder.path, 'pins.csv')
+  await writeFile(table, `cid,name\n${third},letters\n`)
+  const dates = []
+  for (const _ of [1, 2]) {
+    assert.equal((await runner(server.url)('state', 'import', table)).code, 0)
+    dates.push((await cluster.pinset()).get(third)?.timestamp)
+    await cluster.clock.sleep(5)
+  }
+  assert.equal((await namedContent(cluster, 'letters')).root, third)
+  assert.equal(dates[1], dates[0])
 })
 
 test('an ambiguous removal is refused with the choices, before anything is removed', async () => {

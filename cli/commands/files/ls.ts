@@ -55,6 +55,9 @@ async function printVersions(client: FlotillaClient, text: string, format: Forma
   await printPins(client, { name, order: 'oldest' }, format, (_, number) => `${name}@${number}`)
 }
 
+/** Pins that an earlier release has imported from a list have no date. */
+const dateWidth = '2027-01-09 15:53:14 UTC'.length
+
 /** @returns their number */
 async function printPins(
   client: FlotillaClient,
@@ -66,7 +69,12 @@ async function printPins(
   await printEach(listedPins(client, listing, { hasSizes: true }), pin => {
     const label = labelOf(pin, ++count)
     if (json) return JSON.stringify(sizedPinJson(pin))
-    const cells = [formatUtc(pin.timestamp), sizeOrDash(pin.size ?? null).padStart(8), (long || label === '') && pin.cid, label]
+    const cells = [
+      formatUtc(pin.timestamp).padEnd(dateWidth),
+      sizeOrDash(pin.size ?? null).padStart(8),
+      (long || label === '') && pin.cid,
+      label
+    ]
     return visible(cells.filter(Boolean).join('  '))
   })
   return count
