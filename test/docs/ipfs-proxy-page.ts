@@ -14,7 +14,7 @@ export function ipfsProxyPage(): string {
     table(['command', 'what happens'], [...Object.entries(commands).map(([command, { does }]) => [`\`${command}\``, does])]),
     [
       'Options, paths, errors and output formats are those of Kubo.',
-      'To list indirect pins, Kubo reads every block of its pins. So use `pin ls --type=recursive` if the roots are enough, also for a single CID.'
+      'To list indirect pins, Kubo reads every block of its pins. So use `pin ls --type=recursive` if the roots are enough, also for a single CID. Blocks below a damaged one are left out.'
     ].join('\n'),
     '## Names and keys',
     [
