@@ -96,7 +96,9 @@ function testChecks(): Check[] {
   const processes = processesOf(files, { times, kindOf, isFirst: file => related.has(file), keepsTogether: patterns.length > 0 })
   return processes.flatMap((group, number) =>
     group.map((file): Check => {
-      const variables = { TEST_CLOCK: process.env.TEST_CLOCK ?? clockFor(file), ...(kubo && runsDaemons(file) && { KUBO_BIN: kubo }) }
+      // With fewer garbage collections in Kubo and the other Go programs, these tests take a tenth less CPU time.
+      const ofDaemons = kubo && runsDaemons(file) && { KUBO_BIN: kubo, GOGC: '400' }
+      const variables = { TEST_CLOCK: process.env.TEST_CLOCK ?? clockFor(file), ...ofDaemons }
       const check = runsAlone(file) ? testFile(file, variables) : groupedTestFile(file, `process ${number}`, variables)
       return { ...check, after: buildsOf(file), phase: phaseOf(file) }
     })
