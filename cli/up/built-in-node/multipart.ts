@@ -21,11 +21,17 @@ export async function* formPartsOf(request: IncomingMessage): AsyncGenerator<Par
   if (!type.startsWith('multipart/')) throw new RpcError("file argument 'path' is required", 400)
   const { 1: quoted, 2: plain } = /boundary=(?:"([^"]+)"|([^\s;]+))/i.exec(type) ?? []
   if (quoted === undefined && plain === undefined) throw new RpcError('no multipart boundary param in Content-Type', 400)
-  const reader = new PartReader(request, quoted ?? plain ?? '')
+  const reader = new PartReader(withLineBreak(request), quoted ?? plain ?? '')
   for (let part = await reader.next(); part !== undefined; part = await reader.next()) {
     yield part
     for await (const _ of part.body);
   }
+}
+
+/** The closing boundary needs no line break after it, but the parser waits for one. */
+async function* withLineBreak(form: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  yield* form
+  yield Buffer.from('\r\n')
 }
 
 /** Names in lower case, values as Latin-1. */
