@@ -196,7 +196,7 @@ describe('a proxy whose Kubo is down', { timeout: 300_000 }, () => {
       await assert.rejects(ipfs([auth, 'add'], { input: randomBytes(1_100_000) }), /allows 1\.0 MB/)
       const cid = await ipfs([auth, 'add', '-Q'], { input: 'of the shop' })
       assert.match((await peer(0).client.allocation(parseCid(cid))).name, /^shop\//)
-      await assert.rejects(ipfs([auth, 'add', '-r', 'tree/inner']), /allows 1 pins/)
+      await assert.rejects(ipfs([auth, 'add', '-r', 'tree/inner']), /allows 1 pin,/)
     })
 
     test("a read whose client leaves ends in the member's Kubo", async () => {

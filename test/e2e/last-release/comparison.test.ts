@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { bin } from '../../support/command.ts'
 import { isKnown, released, releasedProgram, releases } from '../../support/releases.ts'
-import { complaintsOf, differencesOf } from './differences.ts'
-import { intendedDifferences } from './intended-differences.ts'
+import { complaintsOf, differencesOf, withCorrections } from './differences.ts'
+import { correctedValues, intendedDifferences } from './intended-differences.ts'
 import { script } from './script.ts'
 import { namesOf } from './steps.ts'
 import { type Transcript, transcriptOf } from './transcript.ts'
@@ -27,8 +27,9 @@ test('ordinary use has the results of the last release, except for the listed di
   const transcripts = { old: await runs[0], new: await runs[1] }
 
   if (TEST_TRANSCRIPTS) await save(transcripts, TEST_TRANSCRIPTS)
-  const intended = release === released && !TEST_CANDIDATE ? intendedDifferences : []
-  const complaints = [...complaintsOf(differencesOf(transcripts), intended), ...wrongOutcomesOf(transcripts.new)]
+  const areListed = release === released && !TEST_CANDIDATE
+  const found = differencesOf({ ...transcripts, old: withCorrections(transcripts.old, areListed ? correctedValues : []) })
+  const complaints = [...complaintsOf(found, areListed ? intendedDifferences : []), ...wrongOutcomesOf(transcripts.new)]
   if (complaints.length > 0) assert.fail(['These steps differ. See test/e2e/last-release/README.md.', ...complaints].join('\n\n'))
 })
 

@@ -16,6 +16,12 @@ export interface IntendedDifference extends Difference {
   readonly reason: string
 }
 
+export interface CorrectedValue {
+  readonly old: string
+  readonly new: string
+  readonly reason: string
+}
+
 /** The objects whose keys are data, so that a further key is a changed value and no new field. */
 const maps = ['metadata', 'tags', 'peer_map', 'copies', 'Keys']
 const longLineLength = 140
@@ -24,6 +30,11 @@ export function differencesOf(transcripts: { readonly old: Transcript; readonly 
   return [...transcripts.old]
     .map(([step, { lines }]) => ({ step, ...unmatchedLines(lines, transcripts.new.get(step)?.lines ?? []) }))
     .filter(difference => difference.old.length + difference.new.length > 0)
+}
+
+export function withCorrections(transcript: Transcript, values: readonly CorrectedValue[]): Transcript {
+  const corrected = (line: string) => values.reduce((text, value) => text.replaceAll(value.old, value.new), line)
+  return new Map([...transcript].map(([step, observed]) => [step, { ...observed, lines: observed.lines.map(corrected) }]))
 }
 
 /** @returns a paragraph for each difference that is not listed, and for each listed one that does not occur exactly so */

@@ -2,7 +2,7 @@
  * Where today's code behaves differently from the last release on purpose. Copy the step and its lines from the failure. A change that is
  * neither an addition nor the correction of a wrong result breaks programs, and needs an upgrade step. Empty the list when a release is frozen.
  */
-import type { IntendedDifference } from './differences.ts'
+import type { CorrectedValue, IntendedDifference } from './differences.ts'
 
 const tooFewPeers =
   'not enough peers to allocate CID. Needed at least: 5. Wanted at most: 5. Available candidates: 3. The cluster has 3 peers.'
@@ -15,6 +15,12 @@ const errorLine = (Message: string): string =>
 const unnamed = [
   'pin {"replication_factor_min":-1,"replication_factor_max":-1,"name":"","mode":"recursive","shard_size":0,"user_allocations":null,"expire_at":"0001-01-01T00:00:00Z","metadata":null,"pin_update":null,"origins":[],"cid":"QmSUsLMLZik7u9xeGaEGNT4EJDWUR5HZm92YfW4bPwTZj6","type":"pin","allocations":[],"max_depth":-1,"reference":null,"timestamp":"<ISO time>","version":"<index>"}',
   'request {"cid":"QmSUsLMLZik7u9xeGaEGNT4EJDWUR5HZm92YfW4bPwTZj6","id":"base","owner":"","name":"","metadata":{},"origins":[],"replication_factor_min":-1,"replication_factor_max":-1,"expire_at":"","created":"<ISO time>","created_by":""}'
+]
+
+/** Wrong values that many steps of the release print. Each is replaced there, so today's code must have the right one in every such step. */
+export const correctedValues: readonly CorrectedValue[] = [
+  { old: '"timestamp":"0001-01-01T00:00:00Z"', new: '"timestamp":"<ISO time>"', reason: 'An imported pin had no date.' },
+  { old: '"created":"1970-01-01T00:00:00Z"', new: '"created":"<ISO time>"', reason: 'The request of an imported pin had no date.' }
 ]
 
 export const intendedDifferences: readonly IntendedDifference[] = [
@@ -93,6 +99,13 @@ export const intendedDifferences: readonly IntendedDifference[] = [
     new: ['out $one  1 request removed, still pinned for 1 other  ann/one'],
     type: 'addition',
     reason: 'The line says that the pin stays.'
+  },
+  {
+    step: 'tokens: POST /api/v0/add with a.txt',
+    old: [errorLine('the token ann allows 2 pins, and there are 2: remove some first')],
+    new: [errorLine('the token ann allows 2 pins, and has 2: remove some first')],
+    type: 'correction',
+    reason: 'The sentence was wrong for a single pin.'
   },
   {
     step: 'names: POST /api/v0/name/publish?arg=nonsense&key=books',

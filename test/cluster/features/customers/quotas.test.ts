@@ -84,7 +84,7 @@ for (const engine of ['raft', 'etcd'] as const) {
       ['pins', (count: number) => ({ pinsMax: count })],
       ['bytes', (count: number) => ({ bytesMax: count * 1_000 })]
     ] as const) {
-      const isFull = unit === 'pins' ? /allows \d+ pins/ : /allows [\d.]+ k?B/
+      const isFull = unit === 'pins' ? /allows \d+ pins?,/ : /allows [\d.]+ k?B/
 
       test(`${unit}: single pins and batches at two peers at once fill the quota exactly`, async () => {
         const [batch, single] = [scopeOf(`batch-${unit}`, limit(150)), scopeOf(`single-${unit}`, limit(1))]
