@@ -83,7 +83,9 @@ export class Markers {
       })
       if (awaited === undefined) return
       this.signal.throwIfAborted()
-      if (performance.now() - startMs > 1_000) line.show(`Waiting for ${awaited}`)
+      // The later sentences of a daemon's error give advice for an outage, such as "flotilla recover", which would harm a migration.
+      const [firstSentence] = awaited.split('. ')
+      if (performance.now() - startMs > 1_000) line.show(`Waiting for ${firstSentence}`)
       await sleep(pollMs)
     }
   }
