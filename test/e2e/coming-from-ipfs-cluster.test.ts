@@ -56,6 +56,11 @@ for (const consensus of ['crdt', 'raft'] as const) {
     const { name, allocations } = JSON.parse(await (await application.call(third, 'GET', `/allocations/${placed}`)).text())
     assert.deepEqual([name, allocations], ['two', holders])
     assert.equal((await application.call(second, 'GET', '/id', 'app:wrong')).status, 401)
+    for (const machine of machines.all)
+      await until('each peer knows the names of all', async () => {
+        const { peers } = JSON.parse(await (await application.call(machine, 'GET', '/health/overview')).text())
+        return peers.length === 3 && peers.every(({ name }) => /^peer-\d$/.test(name))
+      })
     const trash = await (await application.call(first, 'GET', '/trash')).text()
     assert.doesNotMatch(trash, new RegExp(markerOf().slice(0, 30)))
     assert.match(await migrations.succeed(optionsOf(there), [first]), /^flotilla has replaced ipfs-cluster/)

@@ -85,9 +85,10 @@ export class OwnMembership {
     const { leader, members } = this.#parts.driver.status()
     const present = members.find(({ id }) => id === self.id)
     if (leader === null || present === undefined) return false
-    if (present.name !== self.name || present.addresses.join() !== self.addresses.join()) {
-      await this.#parts.changes.renew(self, { signal: stop })
-    }
+    const hasChanged = present.name !== self.name || present.addresses.join() !== self.addresses.join()
+    // Each founder of `init_peerset` has written a list with only its own name, so the others may not know this peer's.
+    const isFoundersList = members.some(({ name }) => name === '')
+    if (hasChanged || isFoundersList) await this.#parts.changes.renew(self, { signal: stop })
     if (!this.#isReady) await this.#becomeReady(stop)
     // Only after catching up: a former member that replays the log would find its old vote there.
     if (this.#hasVote) return true
