@@ -75,7 +75,8 @@ export function parseConfig(text: string, { file, variables }: { file: string; v
   const unchosen = stock
     .filter(({ mattersIn }) => mattersIn?.(config) ?? true)
     .map(
-      ({ row, value, choice }) => `${file}: ${row.path} is ${value}, as init has written it, so it is ignored: if you want that, ${choice}`
+      ({ row, value, choice }) =>
+        `${file}: ${row.path} is ignored, because init writes ${value} into every file. If you want ${value}, ${choice}`
     )
   const doubts = [...doubtsOf(values, { origin, variables }), ...unchosen, ...checkPorts(config, origin)]
   const secretKey = keyOf(rows.cluster.secret)

@@ -379,7 +379,7 @@ suite('a service.json of ipfs-cluster', () => {
     for (const file of [generated(), { ...generated(), flotilla: { config_format: 3 } }, { cluster: { disable_repinning: true } }]) {
       const { config, doubts } = load(file)
       assert.equal(config.cluster.disableRepinning, false)
-      assert.match(doubts.join(), /disable_repinning is true, .* run "flotilla config set disable_repinning=true"$/)
+      assert.match(doubts.join(), /disable_repinning is ignored, .* run "flotilla config set disable_repinning=true"$/)
     }
     const chosen = [
       load(generated(), { CLUSTER_DISABLEREPINNING: 'true' }),
