@@ -59,7 +59,7 @@ for (const consensus of ['crdt', 'raft'] as const) {
     for (const machine of machines.all)
       await until('each peer knows the names of all', async () => {
         const { peers } = JSON.parse(await (await application.call(machine, 'GET', '/health/overview')).text())
-        return peers.length === 3 && peers.every(({ name }) => /^peer-\d$/.test(name))
+        return peers.length === 3 && peers.every(({ name }: { name: string }) => /^peer-\d$/.test(name))
       })
     const trash = await (await application.call(first, 'GET', '/trash')).text()
     assert.doesNotMatch(trash, new RegExp(markerOf().slice(0, 30)))

@@ -6,6 +6,8 @@ const routes: readonly Route[] = ['directly', 'without keep-alive', 'through ngi
 const lastProgress = { masks: [[/^\{("Progress".*)?\}\n(?=\{("Progress"|\}))/gm, '']] } as const
 /** Their number depends on the duration of the call. */
 const heartbeats = { masks: [[/^ +/g, '<heartbeats>']] } as const
+/** The holder that fails first gives the message. The one that has stored the root also names the block that its copy lacks. */
+const firstFailure = { masks: [[/block \S+ is missing; no member has it intact: [^;]+; /g, '']] } as const
 
 export const proxyPins: Chapter = {
   title: 'proxy pins',
@@ -105,7 +107,7 @@ export const unavailableContent: Chapter = {
       ...routes.map((route, index) => failing(rpc(`pin/add?arg=$missing${index + 1}`, { route, ...heartbeats }))),
       failing(rpc('pin/update?arg=$one&arg=$missing6', { route: 'through a load balancer', ...heartbeats })),
       failing(rpc('pin/add?arg=$missing7&progress=true', lastProgress)),
-      failing(rpc('dag/put?pin=true', { files: ['dangling.json'] })),
+      failing(rpc('dag/put?pin=true', { files: ['dangling.json'], ...firstFailure })),
       failing(run('pin add $missing --wait'))
     ]
   ]
