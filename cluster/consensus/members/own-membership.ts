@@ -86,9 +86,10 @@ export class OwnMembership {
     const present = members.find(({ id }) => id === self.id)
     if (leader === null || present === undefined) return false
     const hasChanged = present.name !== self.name || present.addresses.join() !== self.addresses.join()
-    // Each founder of `init_peerset` has written a list with only its own name, so the others may not know this peer's.
-    const isFoundersList = members.some(({ name }) => name === '')
-    if (hasChanged || isFoundersList) await this.#parts.changes.renew(self, { signal: stop })
+    // Each peer of `init_peerset` writes its own first member list, in which only that peer has a name. So a list with an unnamed member
+    // does not prove that the other peers know this peer's name.
+    const hasUnnamedMember = members.some(({ name }) => name === '')
+    if (hasChanged || hasUnnamedMember) await this.#parts.changes.renew(self, { signal: stop })
     if (!this.#isReady) await this.#becomeReady(stop)
     // Only after catching up: a former member that replays the log would find its old vote there.
     if (this.#hasVote) return true
